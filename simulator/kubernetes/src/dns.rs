@@ -6,7 +6,7 @@
 //! service name does not.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::Arc,
 };
@@ -22,17 +22,11 @@ use super::{
         resource::{ENDPOINT_SLICES, SERVICES},
     },
     controllers::{
+        endpoints::ServiceTable,
         object::{Key, Meta},
         timings::Timings,
     },
 };
-
-/// A change to the DNS data of one Service or EndpointSlice. `None` removes the data.
-#[derive(Clone, Debug)]
-enum RecordUpdate {
-    Service(Key, Option<ServiceRecord>),
-    Slice(Key, Option<SliceRecord>),
-}
 
 #[derive(Clone, Debug)]
 enum ServiceRecord {
@@ -59,25 +53,20 @@ struct CachedAnswer {
 pub struct Zone {
     ttl: SignedDuration,
     negative_ttl: SignedDuration,
-    services: BTreeMap<Key, ServiceRecord>,
-    slices: BTreeMap<Key, SliceRecord>,
-    coming: VecDeque<(Timestamp, RecordUpdate)>,
+    table: ServiceTable<ServiceRecord, SliceRecord>,
     cache: BTreeMap<String, CachedAnswer>,
-    asked: usize,
+    rotation: usize,
 }
 
 impl Zone {
-    /// Creates an empty zone.
     #[must_use]
     pub fn new(timings: &Timings) -> Self {
         Self {
             ttl: timings.dns_cache,
             negative_ttl: timings.dns_negative_cache,
-            services: BTreeMap::new(),
-            slices: BTreeMap::new(),
-            coming: VecDeque::new(),
+            table: ServiceTable::default(),
             cache: BTreeMap::new(),
-            asked: 0,
+            rotation: 0,
         }
     }
 
@@ -89,22 +78,13 @@ impl Zone {
 
     /// Queues a change, which becomes visible to lookups at time `at`.
     pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
-        self.apply_due_updates(now);
-        let key = Key::from_object(&change.object);
-        let there = !change.deleted;
-        let record = if change.is_for_resource(&SERVICES) {
-            RecordUpdate::Service(key, there.then(|| parse_service(&change.object)).flatten())
-        } else {
-            RecordUpdate::Slice(key, there.then(|| parse_endpoint_slice(&change.object)).flatten())
-        };
-        // A later change never overtakes an earlier one.
-        let at = self.coming.back().map_or(at, |(last, _)| at.max(*last));
-        self.coming.push_back((at, record));
+        self.table.apply_due_updates(now);
+        self.table.queue(change, at, parse_service, parse_endpoint_slice);
     }
 
     /// Resolves a name at time `now`. Returns no addresses if the name does not exist.
     pub fn lookup(&mut self, name: &str, now: Timestamp) -> Vec<IpAddr> {
-        self.apply_due_updates(now);
+        self.table.apply_due_updates(now);
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         if let Some(cached) = self.cache.get(&name).filter(|cached| cached.until > now) {
             return cached.answer.clone();
@@ -112,9 +92,9 @@ impl Zone {
         let mut answer = self.lookup_uncached(&name);
         if !answer.is_empty() {
             // DNS servers rotate the addresses round-robin.
-            let first = self.asked % answer.len();
+            let first = self.rotation % answer.len();
             answer.rotate_left(first);
-            self.asked += 1;
+            self.rotation += 1;
         }
         let ttl = if answer.is_empty() { self.negative_ttl } else { self.ttl };
         if ttl > SignedDuration::ZERO {
@@ -126,9 +106,9 @@ impl Zone {
 
     /// Returns the endpoint addresses behind each DNS name, without the cluster domain.
     pub fn addresses_by_name(&mut self, now: Timestamp) -> BTreeMap<String, BTreeSet<IpAddr>> {
-        self.apply_due_updates(now);
+        self.table.apply_due_updates(now);
         let mut names: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
-        for slice in self.slices.values() {
+        for slice in self.table.slices.values() {
             let service = format!("{}.{}", slice.service.name, slice.service.namespace);
             for (ip, host) in &slice.endpoints {
                 let host = host.iter().map(|host| format!("{host}.{service}"));
@@ -140,26 +120,6 @@ impl Zone {
         names
     }
 
-    fn apply_due_updates(&mut self, now: Timestamp) {
-        while self.coming.front().is_some_and(|(at, _)| *at <= now) {
-            match self.coming.pop_front() {
-                Some((_, RecordUpdate::Service(key, Some(service)))) => {
-                    self.services.insert(key, service);
-                }
-                Some((_, RecordUpdate::Service(key, None))) => {
-                    self.services.remove(&key);
-                }
-                Some((_, RecordUpdate::Slice(key, Some(slice)))) => {
-                    self.slices.insert(key, slice);
-                }
-                Some((_, RecordUpdate::Slice(key, None))) => {
-                    self.slices.remove(&key);
-                }
-                None => return,
-            }
-        }
-    }
-
     fn lookup_uncached(&self, name: &str) -> Vec<IpAddr> {
         let short = name.strip_suffix(".cluster.local").unwrap_or(name);
         let short = short.strip_suffix(".svc").unwrap_or(short);
@@ -169,7 +129,7 @@ impl Zone {
             [host, service, namespace] => (Some(*host), Key::new(namespace, service)),
             _ => return Vec::new(),
         };
-        match (self.services.get(&key), host) {
+        match (self.table.services.get(&key), host) {
             (None, _) => Vec::new(),
             (Some(ServiceRecord::Cluster(ip)), None) => vec![*ip],
             (Some(_), host) => self.endpoint_addresses(&key, host),
@@ -177,12 +137,9 @@ impl Zone {
     }
 
     fn endpoint_addresses(&self, service: &Key, host: Option<&str>) -> Vec<IpAddr> {
-        let all = self
-            .slices
-            .values()
-            .filter(|slice| slice.service == *service)
-            .flat_map(|slice| &slice.endpoints);
-        let found: BTreeSet<IpAddr> = all
+        let slices = self.table.slices.values().filter(|slice| slice.service == *service);
+        let found: BTreeSet<IpAddr> = slices
+            .flat_map(|slice| &slice.endpoints)
             .filter(|(_, hostname)| host.is_none() || hostname.as_deref() == host)
             .map(|(ip, _)| *ip)
             .collect();
@@ -205,12 +162,8 @@ fn parse_endpoint_slice(object: &Value) -> Option<SliceRecord> {
             continue;
         }
         let hostname = endpoint["hostname"].as_str().map(str::to_owned);
-        let addresses = endpoint.items("/addresses").iter();
-        endpoints.extend(
-            addresses
-                .filter_map(|address| address.as_str()?.parse().ok())
-                .map(|ip| (ip, hostname.clone())),
-        );
+        let ips = endpoint.items("/addresses").iter().filter_map(|it| it.as_str()?.parse().ok());
+        endpoints.extend(ips.map(|ip| (ip, hostname.clone())));
     }
     Some(SliceRecord { service: Key::new(object.namespace(), service), endpoints })
 }

@@ -82,8 +82,8 @@ impl Firewall {
         let mut selecting = self.policies.values().filter(|policy| {
             let spec = &policy["spec"];
             let is_for_ingress = spec.items("/policyTypes").iter().any(|it| it == "Ingress");
-            let is_near = policy.namespace() == pod.namespace();
-            is_near && is_for_ingress && selects(&spec["podSelector"], labels)
+            let in_namespace = policy.namespace() == pod.namespace();
+            in_namespace && is_for_ingress && selects(&spec["podSelector"], labels)
         });
         let Some(first) = selecting.next() else {
             return true;
@@ -99,8 +99,7 @@ impl Firewall {
 
     fn pod_by_ip(&self, ip: IpAddr) -> Option<&Arc<Value>> {
         let ip = ip.to_string();
-        let mut pods = self.pods.values();
-        pods.find(|pod| pod.text("/status/podIP") == ip)
+        self.pods.values().find(|pod| pod.text("/status/podIP") == ip)
     }
 
     fn rule_matches_source(&self, rule: &Value, policy: &Value, from: IpAddr) -> bool {
@@ -118,7 +117,7 @@ impl Firewall {
         let Some(pod) = self.pod_by_ip(from).or_else(|| self.workloads.get(&from)) else {
             return false;
         };
-        let is_near = match &peer["namespaceSelector"] {
+        let in_namespace = match &peer["namespaceSelector"] {
             Value::Null => pod.namespace() == policy.namespace(),
             selector => {
                 let namespace = self.namespaces.get(&Key::new("", pod.namespace()));
@@ -126,19 +125,19 @@ impl Firewall {
             }
         };
         let selector = &peer["podSelector"];
-        is_near && (selector.is_null() || selects(selector, &pod["metadata"]["labels"]))
+        in_namespace && (selector.is_null() || selects(selector, &pod["metadata"]["labels"]))
     }
 }
 
 fn rule_matches_port(rule: &Value, port: u16) -> bool {
     let ports = rule.items("/ports");
     let number = |value: &Value| u16::try_from(value.as_u64()?).ok();
-    let covers = |wanted: &Value| {
-        let is_tcp = ["", "TCP"].contains(&wanted.text("/protocol"));
-        let first = number(&wanted["port"]);
-        let last = number(&wanted["endPort"]).or(first);
+    let covers = |entry: &Value| {
+        let is_tcp = ["", "TCP"].contains(&entry.text("/protocol"));
+        let first = number(&entry["port"]);
+        let last = number(&entry["endPort"]).or(first);
         let is_within = |(first, last)| (first..=last).contains(&port);
-        is_tcp && (wanted["port"].is_null() || first.zip(last).is_some_and(is_within))
+        is_tcp && (entry["port"].is_null() || first.zip(last).is_some_and(is_within))
     };
     ports.is_empty() || ports.iter().any(covers)
 }
@@ -184,8 +183,7 @@ mod tests {
             let pod = api.create(now, "test", &PODS, pod).expect("a valid pod");
             let mut pod = (*pod).clone();
             pod["status"]["podIP"] = ip.into();
-            let status = api.update(now, "test", &PODS, "status", pod);
-            status.expect("a valid status");
+            api.update(now, "test", &PODS, "status", pod).expect("a valid status");
         }
         let policy = json!({
             "metadata": {"name": "p", "namespace": "default"},
@@ -195,8 +193,7 @@ mod tests {
                 "ingress": rules,
             },
         });
-        let policy = api.create(now, "test", &NETWORK_POLICIES, policy);
-        policy.expect("a valid policy");
+        api.create(now, "test", &NETWORK_POLICIES, policy).expect("a valid policy");
         let mut firewall = Firewall::default();
         for change in api.changes_since(0) {
             firewall.observe(&change);

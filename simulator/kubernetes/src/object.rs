@@ -57,21 +57,14 @@ pub struct Owner {
 
 /// Metadata and field accessors for a Kubernetes object in JSON form.
 pub trait Meta {
-    /// Returns `metadata.name`.
     fn name(&self) -> &str;
-    /// Returns `metadata.namespace`.
     fn namespace(&self) -> &str;
-    /// Returns `metadata.uid`.
     fn uid(&self) -> &str;
-    /// Returns `metadata.resourceVersion`.
     fn resource_version(&self) -> &str;
     /// Returns `metadata.generation`, or 0 if it is absent.
     fn generation(&self) -> i64;
-    /// Returns `metadata.finalizers`.
     fn finalizers(&self) -> Vec<&str>;
-    /// Returns the value of the label `key`.
     fn label(&self, key: &str) -> Option<&str>;
-    /// Returns the value of the annotation `key`.
     fn annotation(&self, key: &str) -> Option<&str>;
     /// Returns `metadata.creationTimestamp`.
     fn created_at(&self) -> Option<Timestamp>;
@@ -208,6 +201,21 @@ pub fn controller_reference(api_version: &str, kind: &str, owner: &Value) -> Val
     })
 }
 
+/// Returns a copy of `object` with these status conditions set.
+pub(crate) fn with_conditions(
+    object: &Value,
+    updates: impl IntoIterator<Item = Value>,
+    now: Timestamp,
+) -> Value {
+    let mut conditions = object.items("/status/conditions").to_vec();
+    for condition in updates {
+        set_condition(&mut conditions, condition, now);
+    }
+    let mut updated = object.clone();
+    updated["status"]["conditions"] = conditions.into();
+    updated
+}
+
 /// Adds a finalizer if it is not there yet.
 pub fn add_finalizer(object: &mut Value, finalizer: &str) {
     if object.has_finalizer(finalizer) {
@@ -220,7 +228,6 @@ pub fn add_finalizer(object: &mut Value, finalizer: &str) {
     }
 }
 
-/// Removes a finalizer.
 pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
     let Some(list) = object["metadata"]["finalizers"].as_array_mut() else {
         return;
@@ -256,33 +263,22 @@ mod tests {
     #[test]
     fn a_condition_keeps_its_time_until_its_status_changes() {
         let mut conditions = Vec::new();
-        set_condition(
-            &mut conditions,
-            json!({"type": "Ready", "status": "False", "reason": "A"}),
-            timestamp_at(1),
-        );
-        set_condition(
-            &mut conditions,
-            json!({"type": "Ready", "status": "False", "reason": "B"}),
-            timestamp_at(2),
-        );
-        assert_eq!(conditions[0]["reason"], "B");
-        assert_eq!(
-            timestamp_from_json(&conditions[0]["lastTransitionTime"]),
-            Some(timestamp_at(1))
-        );
-        set_condition(&mut conditions, json!({"type": "Ready", "status": "True"}), timestamp_at(3));
-        assert_eq!(conditions.len(), 1);
-        assert_eq!(
-            timestamp_from_json(&conditions[0]["lastTransitionTime"]),
-            Some(timestamp_at(3))
-        );
+        for (second, status, reason, since) in
+            [(1, "False", "A", 1), (2, "False", "B", 1), (3, "True", "C", 3)]
+        {
+            let condition = json!({"type": "Ready", "status": status, "reason": reason});
+            set_condition(&mut conditions, condition, timestamp_at(second));
+            assert_eq!(conditions.len(), 1);
+            assert_eq!(conditions[0]["reason"], reason);
+            let transition = timestamp_from_json(&conditions[0]["lastTransitionTime"]);
+            assert_eq!(transition, Some(timestamp_at(since)));
+        }
     }
 
     #[test]
     fn times_are_written_in_whole_seconds() {
-        let moment = timestamp_at(7) + jiff::SignedDuration::from_millis(999);
-        assert_eq!(timestamp_to_json(moment), "1970-01-01T00:00:07Z");
+        let time = timestamp_at(7) + jiff::SignedDuration::from_millis(999);
+        assert_eq!(timestamp_to_json(time), "1970-01-01T00:00:07Z");
     }
 
     #[test]

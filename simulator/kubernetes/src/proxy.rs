@@ -4,7 +4,7 @@
 //! Node ports, load balancers and session affinity are not modelled.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
 };
 
@@ -12,8 +12,9 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    api::{ObjectChange, resource::SERVICES},
-    controllers::object::{Key, Meta},
+    api::ObjectChange,
+    controllers::endpoints::ServiceTable,
+    object::{Key, Meta},
 };
 
 /// The routing decision for a new connection.
@@ -42,40 +43,24 @@ struct SliceEntry {
     ports: BTreeMap<String, u16>,
 }
 
-#[derive(Clone, Debug)]
-enum RoutingUpdate {
-    Service(Key, Option<ServiceEntry>),
-    Slice(Key, Option<SliceEntry>),
-}
-
 /// The Service routing table that all nodes share.
 #[derive(Debug, Default)]
 pub struct Proxy {
-    services: BTreeMap<Key, ServiceEntry>,
-    slices: BTreeMap<Key, SliceEntry>,
-    coming: VecDeque<(Timestamp, RoutingUpdate)>,
+    table: ServiceTable<ServiceEntry, SliceEntry>,
     turns: BTreeMap<SocketAddr, usize>,
 }
 
 impl Proxy {
     /// Queues a Service or EndpointSlice change, which affects routing from time `at`.
     pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
-        self.apply_due_updates(now);
-        let key = Key::from_object(&change.object);
-        let there = !change.deleted;
-        let update = if change.is_for_resource(&SERVICES) {
-            RoutingUpdate::Service(key, there.then(|| parse_service(&change.object)).flatten())
-        } else {
-            RoutingUpdate::Slice(key, there.then(|| parse_endpoint_slice(&change.object)).flatten())
-        };
-        let at = self.coming.back().map_or(at, |(last, _)| at.max(*last));
-        self.coming.push_back((at, update));
+        self.table.apply_due_updates(now);
+        self.table.queue(change, at, parse_service, parse_endpoint_slice);
     }
 
     /// Routes a new connection to the given address and port.
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {
-        self.apply_due_updates(now);
-        let found = self.services.iter().find(|(_, service)| service.ip == ip);
+        self.table.apply_due_updates(now);
+        let found = self.table.services.iter().find(|(_, service)| service.ip == ip);
         let Some((key, service)) = found else {
             return Route::Direct;
         };
@@ -83,6 +68,7 @@ impl Proxy {
             return Route::Refused;
         };
         let endpoints: BTreeSet<SocketAddr> = self
+            .table
             .slices
             .values()
             .filter(|slice| slice.service == *key)
@@ -105,26 +91,6 @@ impl Proxy {
             Route::Direct | Route::Refused => None,
         }
     }
-
-    fn apply_due_updates(&mut self, now: Timestamp) {
-        while self.coming.front().is_some_and(|(at, _)| *at <= now) {
-            match self.coming.pop_front() {
-                Some((_, RoutingUpdate::Service(key, Some(service)))) => {
-                    self.services.insert(key, service);
-                }
-                Some((_, RoutingUpdate::Service(key, None))) => {
-                    self.services.remove(&key);
-                }
-                Some((_, RoutingUpdate::Slice(key, Some(slice)))) => {
-                    self.slices.insert(key, slice);
-                }
-                Some((_, RoutingUpdate::Slice(key, None))) => {
-                    self.slices.remove(&key);
-                }
-                None => return,
-            }
-        }
-    }
 }
 
 fn port_number(value: &Value) -> Option<u16> {
@@ -133,12 +99,8 @@ fn port_number(value: &Value) -> Option<u16> {
 
 fn parse_service(object: &Value) -> Option<ServiceEntry> {
     let ip = object.text("/spec/clusterIP").parse().ok()?;
-    let ports = object
-        .items("/spec/ports")
-        .iter()
-        .filter_map(|port| Some((port_number(&port["port"])?, port.text("/name").to_owned())))
-        .collect();
-    Some(ServiceEntry { ip, ports })
+    let entry = |port: &Value| Some((port_number(&port["port"])?, port.text("/name").to_owned()));
+    Some(ServiceEntry { ip, ports: object.items("/spec/ports").iter().filter_map(entry).collect() })
 }
 
 fn parse_endpoint_slice(object: &Value) -> Option<SliceEntry> {
@@ -150,10 +112,7 @@ fn parse_endpoint_slice(object: &Value) -> Option<SliceEntry> {
         .flat_map(|endpoint| endpoint.items("/addresses"))
         .filter_map(|address| address.as_str()?.parse().ok())
         .collect();
-    let ports = object
-        .items("/ports")
-        .iter()
-        .filter_map(|port| Some((port.text("/name").to_owned(), port_number(&port["port"])?)))
-        .collect();
+    let entry = |port: &Value| Some((port.text("/name").to_owned(), port_number(&port["port"])?));
+    let ports = object.items("/ports").iter().filter_map(entry).collect();
     Some(SliceEntry { service: Key::new(object.namespace(), service), ips, ports })
 }

@@ -20,7 +20,6 @@ pub struct Sandbox {
     /// The FQDN of a pod that has a subdomain. The kubelet writes it to the pod's hosts file, so the pod can resolve
     /// its own name before DNS does.
     pub full_name: Option<String>,
-    /// Node that the pod runs on.
     pub node: String,
 }
 
@@ -43,13 +42,11 @@ pub enum Volume {
 pub struct Container {
     /// The container's name within the pod.
     pub name: String,
-    /// Image reference.
     pub image: String,
     /// Entry point and arguments; an empty `command` means the image's own entry point.
     pub command: Vec<String>,
     /// Arguments after the entry point.
     pub args: Vec<String>,
-    /// Environment variables.
     pub env: BTreeMap<String, String>,
     /// Mounted volumes, by mount path.
     pub mounts: BTreeMap<String, Volume>,
@@ -62,7 +59,6 @@ pub struct ContainerId(pub u64);
 /// An HTTP GET probe against a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpProbe {
-    /// The pod port to probe.
     pub port: u16,
     /// The request path and query. Empty for a probe that only opens a TCP connection.
     pub path: String,
@@ -84,7 +80,6 @@ impl HttpProbe {
 pub struct StartFailed {
     /// The reason code, such as `ErrImagePull` or `CreateContainerError`.
     pub reason: String,
-    /// A human-readable explanation.
     pub message: String,
 }
 
@@ -98,7 +93,6 @@ pub enum Observation {
         code: i32,
         /// Whether the kernel killed the process for exceeding its memory limit.
         out_of_memory: bool,
-        /// The time of the exit.
         at: Timestamp,
     },
     /// A probe attempt finished.
@@ -146,10 +140,10 @@ pub trait ContainerRuntime: Send {
         files: &BTreeMap<String, Vec<u8>>,
     );
 
-    /// Sends a signal to a container. The exit is reported later as a [`Observation`].
+    /// Sends a signal to a container. The exit is reported later as an [`Observation`].
     fn signal(&mut self, container: ContainerId, signal: Signal);
 
-    /// Starts a probe attempt. The result is reported as a [`Observation`] with the same token.
+    /// Starts a probe attempt. The result is reported as an [`Observation`] with the same token.
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64);
 
     /// Returns the events since the last call, in order.

@@ -17,10 +17,10 @@ pub fn selects(selector: &Value, labels: &Value) -> bool {
             .is_none_or(|list| list.iter().all(|entry| matches_expression(entry, labels)))
 }
 
-/// Whether `labels` contains every key-value pair of `wanted`, such as a Service's selector.
+/// Whether `labels` contains every key-value pair of `required`, such as a Service's selector.
 #[must_use]
-pub fn matches_all(wanted: &Value, labels: &Value) -> bool {
-    wanted.as_object().is_none_or(|pairs| pairs.iter().all(|(key, value)| labels[key] == *value))
+pub fn matches_all(required: &Value, labels: &Value) -> bool {
+    required.as_object().is_none_or(|pairs| pairs.iter().all(|(key, value)| labels[key] == *value))
 }
 
 /// Whether `labels` satisfies one `matchExpressions` entry of a label selector or node selector.

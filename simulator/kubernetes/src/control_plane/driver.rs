@@ -31,11 +31,11 @@ pub async fn run_control_plane(
     api: Arc<Mutex<ApiServer>>,
     plane: Arc<Mutex<ControlPlane>>,
     runtime: SharedRuntime,
-    calls: DriverSignals,
+    signals: DriverSignals,
     clock: Clock,
     trace: Trace,
 ) {
-    let DriverSignals { wake, mut standstill } = calls;
+    let DriverSignals { wake, mut standstill } = signals;
     let mut changed = api.lock().subscribe_revisions();
     loop {
         // If the sender is dropped, the pause ends.

@@ -4,7 +4,11 @@
 
 use jiff::Timestamp;
 
-use super::{ControlPlane, nodes, topology};
+use super::{
+    ControlPlane,
+    nodes::{self, Machine},
+    topology,
+};
 use crate::{
     api::{
         ApiServer, DeleteOptions,
@@ -43,25 +47,19 @@ impl ControlPlane {
             Ok(_) => "removed permanently".to_owned(),
             Err(error) => format!("removed permanently, but failed to delete its Node: {error}"),
         };
-        let who = node.to_owned();
-        self.notes.push(TraceEntry { who, what });
+        self.notes.push(TraceEntry { who: node.to_owned(), what });
     }
 
-    /// Adds a new worker node in the same zone as the removed node `gone`.
-    pub fn replace_node(&mut self, api: &mut ApiServer, now: Timestamp, gone: &str) {
-        let zone = self.machines.iter().find(|it| it.name == gone);
+    /// Adds a new worker node in the same zone as the node `removed`.
+    pub fn replace_node(&mut self, api: &mut ApiServer, now: Timestamp, removed: &str) {
+        let zone = self.machines.iter().find(|it| it.name == removed);
         let zone = zone.and_then(|it| it.zone.clone());
         let workers = self.machines.iter().filter(|it| !it.control_plane);
-        let machine = nodes::Machine { zone, ..nodes::Machine::worker(workers.count() + 1) };
+        let machine = Machine { zone, ..Machine::worker(workers.count() + 1) };
         self.add_machine(api, now, machine);
     }
 
-    pub(super) fn add_machine(
-        &mut self,
-        api: &mut ApiServer,
-        now: Timestamp,
-        machine: nodes::Machine,
-    ) {
+    pub(super) fn add_machine(&mut self, api: &mut ApiServer, now: Timestamp, machine: Machine) {
         let workers = self.options.workers;
         nodes::register_node(api, &mut self.notes, now, &machine, workers);
         self.kubelets.add_node(&machine.name, &machine.ip);

@@ -280,8 +280,7 @@ impl ControlPlane {
             for key in due {
                 busy = true;
                 let name = entry.controller.name();
-                let recorder = &mut entry.recorder;
-                let notes = &mut self.notes;
+                let (recorder, notes) = (&mut entry.recorder, &mut self.notes);
                 let mut cluster =
                     ControllerClient::new(api, recorder, notes, now, entry.manager, name);
                 let outcome = entry.controller.reconcile(&mut cluster, &key);

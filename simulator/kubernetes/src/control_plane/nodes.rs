@@ -82,14 +82,14 @@ pub(super) fn initial_machines(count: usize, places: ClusterTopology) -> Vec<Mac
 pub(super) fn create_default_storage_class(
     api: &mut ApiServer,
     now: Timestamp,
-    reach: VolumeTopology,
+    topology: VolumeTopology,
 ) {
     let class = json!({
         "metadata": {
             "name": "standard",
             "annotations": {"storageclass.kubernetes.io/is-default-class": "true"},
         },
-        "provisioner": reach.provisioner(), "reclaimPolicy": "Delete",
+        "provisioner": topology.provisioner(), "reclaimPolicy": "Delete",
         "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": true,
     });
     ignore_existing(api.create(now, "kubectl", &STORAGE_CLASSES, class));
@@ -116,11 +116,10 @@ pub(super) fn register_node(
 
 /// Ignores `AlreadyExists`, so that a pre-populated API server keeps its objects. Panics on other errors.
 fn ignore_existing<T>(result: Result<T, crate::api::ApiError>) {
-    if let Err(error) = result {
-        assert!(
-            error.reason == "AlreadyExists",
-            "failed to create an initial object of the cluster: {error}"
-        );
+    if let Err(error) = result
+        && error.reason != "AlreadyExists"
+    {
+        panic!("failed to create an initial object of the cluster: {error}");
     }
 }
 
@@ -166,15 +165,13 @@ fn node_status(name: &str, ip: &str, now: Timestamp) -> Value {
 
 fn healthy_conditions(now: Timestamp) -> Vec<Value> {
     let at = timestamp_to_json(now);
-    HEALTHY_NODE_CONDITIONS
-        .into_iter()
-        .map(|(kind, status, reason, message)| {
-            json!({
-                "type": kind, "status": status, "reason": reason, "message": message,
-                "lastHeartbeatTime": at, "lastTransitionTime": at,
-            })
+    let conditions = HEALTHY_NODE_CONDITIONS.map(|(kind, status, reason, message)| {
+        json!({
+            "type": kind, "status": status, "reason": reason, "message": message,
+            "lastHeartbeatTime": at, "lastTransitionTime": at,
         })
-        .collect()
+    });
+    conditions.into()
 }
 
 /// Returns a node's Lease. It is never renewed: the node controller learns of unreachable nodes directly, so an idle

@@ -43,7 +43,7 @@ impl VolumeTopology {
     /// Returns the StorageClass provisioner for volumes with this topology.
     #[must_use]
     pub fn provisioner(self) -> &'static str {
-        let found = Self::PROVISIONERS.iter().find(|(reach, ..)| *reach == self);
+        let found = Self::PROVISIONERS.iter().find(|(topology, ..)| *topology == self);
         found.map_or("", |(_, provisioner, _)| provisioner)
     }
 }
@@ -54,9 +54,9 @@ impl VolumeTopology {
 pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
     let found = VolumeTopology::PROVISIONERS.iter().find(|(_, name, _)| *name == provisioner);
     let (.., key) = found.filter(|(.., key)| !key.is_empty())?;
-    let place = node.label(key)?;
-    let here = json!({"key": key, "operator": "In", "values": [place]});
-    Some(json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}))
+    let domain = node.label(key)?;
+    let requirement = json!({"key": key, "operator": "In", "values": [domain]});
+    Some(json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [requirement]}]}}))
 }
 
 /// Whether `volume` is on a local disk of `node`.

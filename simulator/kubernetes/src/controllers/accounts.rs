@@ -5,12 +5,12 @@
 use serde_json::{Value, json};
 
 use super::{
-    client::ControllerClient,
+    client::{ApiResult, ControllerClient},
     object::{Key, Meta},
     queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange, Resource,
+    ApiServer, ObjectChange, Resource,
     resource::{CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS},
 };
 pub use crate::compat::controllers_accounts::*;
@@ -43,15 +43,9 @@ impl Controller for ServiceAccountController {
         }
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let namespace = &key.name;
-        let active =
-            cluster.get(&NAMESPACES, "", namespace).is_some_and(|found| !found.is_terminating());
-        if active {
+        if cluster.get(&NAMESPACES, "", namespace).is_some_and(|found| !found.is_terminating()) {
             let account =
                 json!({"metadata": {"name": DEFAULT_SERVICE_ACCOUNT, "namespace": namespace}});
             create_if_missing(cluster, &SERVICE_ACCOUNTS, account)?;
@@ -71,7 +65,7 @@ fn create_if_missing(
     cluster: &mut ControllerClient,
     resource: &Resource,
     object: Value,
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let key = Key::from_object(&object);
     if cluster.get(resource, &key.namespace, &key.name).is_none() {
         cluster.create(resource, object)?;

@@ -7,12 +7,12 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    client::ControllerClient,
-    object::{Key, Meta},
+    client::{ApiResult, ControllerClient},
+    object::{Key, Meta, timestamp_to_json},
     queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange, Resource, decode_base64,
+    ApiServer, ObjectChange, Resource, decode_base64,
     resource::{CUSTOM_RESOURCE_DEFINITIONS, SECRETS},
 };
 pub use crate::compat::controllers_cert_manager::*;
@@ -46,9 +46,7 @@ pub fn crds() -> [Value; 2] {
 /// A PEM certificate and its private key.
 #[derive(Clone)]
 pub struct PemKeyPair {
-    /// The certificate, in PEM.
     pub certificate: String,
-    /// The private key, in PEM.
     pub key: String,
 }
 
@@ -80,11 +78,7 @@ impl Controller for CertManager {
         }
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some(kind) = cluster.api().resource_of_kind(API_VERSION, "Certificate") else {
             return Ok(Requeue::No);
         };
@@ -94,7 +88,7 @@ impl Controller for CertManager {
         let secret = cluster.get(&SECRETS, &key.namespace, certificate.text("/spec/secretName"));
         let is_current = certificate["status"]["observedGeneration"]
             == certificate["metadata"]["generation"]
-            && condition_status(&certificate, "Issuing") != Some("True");
+            && !certificate.condition_is_true("Issuing");
         if is_current && secret.is_some() {
             return Ok(Requeue::No);
         }
@@ -105,11 +99,6 @@ impl Controller for CertManager {
         update_ready_condition(cluster, &kind, &certificate, signed.map(drop))?;
         Ok(Requeue::No)
     }
-}
-
-fn condition_status<'a>(certificate: &'a Value, kind: &str) -> Option<&'a str> {
-    let mut all = certificate.items("/status/conditions").iter();
-    all.find(|it| it["type"] == kind)?["status"].as_str()
 }
 
 /// Issues a certificate and returns it with the CA certificate. An error has cert-manager's wording.
@@ -129,14 +118,13 @@ fn issue_certificate(
         let data = &secret.as_ref()?["data"][key];
         String::from_utf8(decode_base64(data)?).ok()
     };
-    let authority = text("tls.crt").zip(text("tls.key"));
-    let (certificate_of_authority, key) = authority
-        .ok_or_else(|| "Referenced issuer does not have a Ready status condition".to_owned())?;
-    let authority = PemKeyPair { certificate: certificate_of_authority.clone(), key };
+    let pair = text("tls.crt").zip(text("tls.key"));
+    let (ca, key) = pair.ok_or("Referenced issuer does not have a Ready status condition")?;
+    let authority = PemKeyPair { certificate: ca.clone(), key };
     let names = ["/spec/dnsNames", "/spec/ipAddresses"];
     let names = names.iter().flat_map(|it| certificate.items(it));
     let names: Vec<String> = names.filter_map(|it| it.as_str().map(str::to_owned)).collect();
-    Ok((sign(authority, &names, cluster.now())?, certificate_of_authority))
+    Ok((sign(authority, &names, cluster.now())?, ca))
 }
 
 fn write_secret(
@@ -144,7 +132,7 @@ fn write_secret(
     certificate: &Value,
     secret: Option<&Value>,
     (pair, authority): &(PemKeyPair, String),
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let data = json!({"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority});
     if let Some(secret) = secret {
         let mut secret = secret.clone();
@@ -168,15 +156,14 @@ fn update_ready_condition(
     kind: &Resource,
     certificate: &Value,
     signed: Result<(), String>,
-) -> Result<(), ApiError> {
-    let now: Timestamp = cluster.now();
+) -> ApiResult {
     let (status, reason, message) = match &signed {
         Ok(()) => ("True", "Ready", "Certificate is up to date and has not expired"),
         Err(why) => ("False", "DoesNotExist", why.as_str()),
     };
     let ready = json!({
         "type": "Ready", "status": status, "reason": reason, "message": message,
-        "lastTransitionTime": now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+        "lastTransitionTime": timestamp_to_json(cluster.now()),
     });
     let mut changed = certificate.clone();
     changed["status"] = json!({"conditions": [ready]});

@@ -14,6 +14,8 @@ use super::{
 };
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
 
+pub(crate) type ApiResult<T = ()> = Result<T, ApiError>;
+
 /// A trace entry that records an action of a control plane component.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceEntry {
@@ -24,6 +26,8 @@ pub struct TraceEntry {
 }
 
 /// A controller's access to the API server, event recorder and trace during one reconcile.
+///
+/// Writes return the API server's error, such as a conflict if the object changed after it was read.
 pub struct ControllerClient<'a> {
     api: &'a mut ApiServer,
     recorder: &'a mut EventRecorder,
@@ -58,7 +62,6 @@ impl<'a> ControllerClient<'a> {
         self.api
     }
 
-    /// Returns the object with this namespace and name, if it exists.
     #[must_use]
     pub fn get(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
         self.api.get(resource, namespace, name)
@@ -70,12 +73,7 @@ impl<'a> ControllerClient<'a> {
         self.api.list(resource, namespace)
     }
 
-    /// Creates an object.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error.
-    pub fn create(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
+    pub fn create(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         let about = format!("create {} {}", resource.singular, Key::from_object(&object));
         let api = self.api.check_outage(self.manager);
         let result = api.and_then(|api| api.create(self.now, self.manager, resource, object));
@@ -83,38 +81,22 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Replaces an object, except for its status.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error, such as a conflict if the object changed after it was read.
-    pub fn update(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
+    pub fn update(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         self.update_subresource(resource, "", object)
     }
 
     /// Replaces the status of an object.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error, such as a conflict if the object changed after it was read.
-    pub fn update_status(
-        &mut self,
-        resource: &Resource,
-        object: Value,
-    ) -> Result<Arc<Value>, ApiError> {
+    pub fn update_status(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         self.update_subresource(resource, "status", object)
     }
 
     /// Updates an object through `subresource`, or directly if that is empty.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error, such as a conflict if the object changed after it was read.
     pub fn update_subresource(
         &mut self,
         resource: &Resource,
         subresource: &str,
         object: Value,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         let part = if subresource.is_empty() { "" } else { "/" };
         let key = Key::from_object(&object);
         let about = format!("update {}{part}{subresource} {key}", resource.singular);
@@ -125,11 +107,7 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Deletes an object with a UID precondition and background propagation.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error.
-    pub fn delete(&mut self, resource: &Resource, object: &Value) -> Result<Arc<Value>, ApiError> {
+    pub fn delete(&mut self, resource: &Resource, object: &Value) -> ApiResult<Arc<Value>> {
         let options = DeleteOptions {
             propagation: Some(Propagation::Background),
             uid: Some(object.uid().to_owned()),
@@ -139,31 +117,22 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Deletes an object by name, without preconditions.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error.
     pub fn delete_named(
         &mut self,
         resource: &Resource,
         namespace: &str,
         name: &str,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         self.delete_with(resource, namespace, name, &DeleteOptions::default())
     }
 
-    /// Deletes an object with the given options.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error.
     pub fn delete_with(
         &mut self,
         resource: &Resource,
         namespace: &str,
         name: &str,
         options: &DeleteOptions,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         let about = format!("delete {} {}", resource.singular, Key::new(namespace, name));
         let api = self.api.check_outage(self.manager);
         let result = api
@@ -172,16 +141,12 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Adds a controller reference to `owner` to an object that has none.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error.
     pub fn adopt(
         &mut self,
         resource: &Resource,
         object: &Value,
         owner: &Value,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         let (api_version, kind) = (owner.text("/apiVersion"), owner.text("/kind"));
         let reference = controller_reference(api_version, kind, owner);
         let mut adopted = object.clone();
@@ -193,16 +158,12 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Removes the owner reference with `owner_uid` from an object.
-    ///
-    /// # Errors
-    ///
-    /// Returns the API server's error.
     pub fn release(
         &mut self,
         resource: &Resource,
         object: &Value,
         owner_uid: &str,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         let mut released = object.clone();
         if let Some(owners) = released["metadata"]["ownerReferences"].as_array_mut() {
             owners.retain(|owner| owner["uid"] != owner_uid);

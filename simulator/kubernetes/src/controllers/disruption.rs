@@ -9,14 +9,14 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
 use super::{
-    client::ControllerClient,
+    client::{ApiResult, ControllerClient},
     object::{Key, Meta, set_condition, timestamp_from_json},
     pods,
     queue::{Controller, Requeue},
     selector,
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange,
+    ApiServer, ObjectChange,
     resource::{POD_DISRUPTION_BUDGETS, PODS, STATEFUL_SETS},
 };
 pub use crate::compat::controllers_disruption::*;
@@ -43,27 +43,17 @@ impl Controller for DisruptionController {
         if !change.is_for_resource(&PODS) {
             return Vec::new();
         }
-        api.list(&POD_DISRUPTION_BUDGETS, Some(object.namespace()))
-            .iter()
-            .filter(|budget| budget_selects_pod(budget, object))
-            .map(|budget| Key::from_object(budget))
-            .collect()
+        let mut budgets = api.list(&POD_DISRUPTION_BUDGETS, Some(object.namespace()));
+        budgets.retain(|budget| budget_selects_pod(budget, object));
+        budgets.iter().map(|budget| Key::from_object(budget)).collect()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
-        let found = cluster.get(&POD_DISRUPTION_BUDGETS, &key.namespace, &key.name);
-        let Some(budget) = found else {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+        let Some(budget) = cluster.get(&POD_DISRUPTION_BUDGETS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
-        let pods: Vec<Arc<Value>> = cluster
-            .list(&PODS, Some(&key.namespace))
-            .into_iter()
-            .filter(|pod| budget_selects_pod(&budget, pod))
-            .collect();
+        let mut pods = cluster.list(&PODS, Some(&key.namespace));
+        pods.retain(|pod| budget_selects_pod(&budget, pod));
         if pods.is_empty() {
             cluster.record_event(&budget, "NoPods", "No matching pods found");
         }
@@ -111,10 +101,8 @@ fn expected_pod_counts(
     }
     if !spec["maxUnavailable"].is_null() {
         let scale = expected_scale(api, pods)?;
-        return Ok((
-            scale,
-            (scale - resolve_int_or_percent(&spec["maxUnavailable"], scale)).max(0),
-        ));
+        let unavailable = resolve_int_or_percent(&spec["maxUnavailable"], scale);
+        return Ok((scale, (scale - unavailable).max(0)));
     }
     Ok((0, 0))
 }

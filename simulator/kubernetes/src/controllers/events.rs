@@ -98,24 +98,21 @@ impl EventRecorder {
         let name = event.name().to_owned();
         // Failures to write an Event are ignored, as in client-go.
         if api.create(now, &self.component, &EVENTS, event).is_ok() {
-            let known = RecordedEvent { name, count: 1, last: now };
-            self.known.insert(key, known);
+            self.known.insert(key, RecordedEvent { name, count: 1, last: now });
         }
     }
 
     fn try_take_token(&mut self, uid: &str, now: Timestamp) -> bool {
-        let budget = self
-            .budgets
-            .entry(uid.to_owned())
-            .or_insert(TokenBucket { tokens: MAX_EVENT_BURST, at: now });
+        let full = TokenBucket { tokens: MAX_EVENT_BURST, at: now };
+        let budget = self.budgets.entry(uid.to_owned()).or_insert(full);
         let refill = now.duration_since(budget.at).as_secs_f64() * REFILL_PER_SECOND;
         budget.tokens = (budget.tokens + refill).min(MAX_EVENT_BURST);
         budget.at = now;
-        let may = budget.tokens >= 1.0;
-        if may {
+        let has_token = budget.tokens >= 1.0;
+        if has_token {
             budget.tokens -= 1.0;
         }
-        may
+        has_token
     }
 
     fn prune_expired(&mut self, now: Timestamp) {
@@ -197,20 +194,14 @@ impl EventRecorder {
             }
             EventStyle::Series => {
                 event["eventTime"] = format_micro_time(now);
-                event["action"] = scheduler_action(reason).into();
+                event["action"] =
+                    Value::from(if reason == "Scheduled" { "Binding" } else { "Scheduling" });
                 event["firstTimestamp"] = Value::Null;
                 event["lastTimestamp"] = Value::Null;
                 event["source"] = json!({});
             }
         }
         event
-    }
-}
-
-fn scheduler_action(reason: &str) -> &'static str {
-    match reason {
-        "Scheduled" => "Binding",
-        _ => "Scheduling",
     }
 }
 
@@ -235,12 +226,14 @@ mod tests {
         Timestamp::from_second(1_000_000 + second).unwrap()
     }
 
-    fn pod(api: &mut ApiServer) -> Value {
+    fn fixture() -> (ApiServer, Value, EventRecorder) {
+        let mut api = ApiServer::new(1);
         let pod = json!({
             "metadata": {"name": "demo-0", "namespace": "default"},
             "spec": {"containers": [{"name": "etcd", "image": "etcd:v3.5.21"}]},
         });
-        (*api.create(at(0), "test", &PODS, pod).unwrap()).clone()
+        let pod = (*api.create(at(0), "test", &PODS, pod).unwrap()).clone();
+        (api, pod, EventRecorder::new("kubelet", "node-1", EventStyle::Counted))
     }
 
     fn event_counts(api: &ApiServer) -> Vec<(String, u64)> {
@@ -253,9 +246,7 @@ mod tests {
 
     #[test]
     fn a_repeated_event_is_counted_and_not_written_again() {
-        let mut api = ApiServer::new(1);
-        let pod = pod(&mut api);
-        let mut recorder = EventRecorder::new("kubelet", "node-1", EventStyle::Counted);
+        let (mut api, pod, mut recorder) = fixture();
         for second in 0..3 {
             recorder.record(&mut api, at(second), &pod, ("Warning", "Unhealthy"), "503");
         }
@@ -269,9 +260,7 @@ mod tests {
 
     #[test]
     fn events_are_rate_limited_after_a_burst_of_25() {
-        let mut api = ApiServer::new(1);
-        let pod = pod(&mut api);
-        let mut recorder = EventRecorder::new("kubelet", "node-1", EventStyle::Counted);
+        let (mut api, pod, mut recorder) = fixture();
         for second in 0..60 {
             recorder.record(&mut api, at(second), &pod, ("Warning", "Unhealthy"), "503");
         }
@@ -282,9 +271,7 @@ mod tests {
 
     #[test]
     fn a_deleted_event_is_recreated() {
-        let mut api = ApiServer::new(1);
-        let pod = pod(&mut api);
-        let mut recorder = EventRecorder::new("kubelet", "node-1", EventStyle::Counted);
+        let (mut api, pod, mut recorder) = fixture();
         recorder.record(&mut api, at(0), &pod, ("Normal", "Started"), "x");
         let name = api.list(&EVENTS, Some("default"))[0].name().to_owned();
         let options = crate::api::DeleteOptions::default();

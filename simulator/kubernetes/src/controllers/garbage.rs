@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    client::ControllerClient,
+    client::{ApiResult, ControllerClient},
     object::{Key, Meta, Owner, remove_finalizer},
     queue::{Controller, Requeue},
 };
@@ -43,19 +43,15 @@ impl Controller for GarbageCollector {
             keys.extend(owners.iter().filter_map(|owner| foreground_owner_key(api, object, owner)));
             return keys;
         }
-        let ends =
+        let is_finalizing =
             object.has_finalizer(FOREGROUND_FINALIZER) || object.has_finalizer(ORPHAN_FINALIZER);
-        if (object.is_terminating() && ends) || !owners.is_empty() {
+        if (object.is_terminating() && is_finalizing) || !owners.is_empty() {
             return vec![this];
         }
         Vec::new()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some((resource, object)) = find_by_key(cluster.api(), key) else {
             return Ok(Requeue::No);
         };
@@ -99,9 +95,9 @@ impl GarbageCollector {
         cluster: &mut ControllerClient,
         resource: &Resource,
         object: &Value,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult {
         let owners = object.owners();
-        let (mut solid, mut lost, mut waiting) = (false, Vec::new(), Vec::new());
+        let (mut has_live_owner, mut lost, mut waiting) = (false, Vec::new(), Vec::new());
         for owner in &owners {
             match resolve_owner(cluster.api(), object, owner)? {
                 None => lost.push(owner.uid.as_str()),
@@ -110,13 +106,13 @@ impl GarbageCollector {
                 {
                     waiting.push(owner.uid.as_str());
                 }
-                Some(_) => solid = true,
+                Some(_) => has_live_owner = true,
             }
         }
         if lost.is_empty() && waiting.is_empty() {
             return Ok(());
         }
-        if solid {
+        if has_live_owner {
             let mut kept = object.clone();
             if let Some(references) = kept["metadata"]["ownerReferences"].as_array_mut() {
                 let gone = |uid: &str| lost.contains(&uid) || waiting.contains(&uid);
@@ -149,7 +145,7 @@ impl GarbageCollector {
         cluster: &mut ControllerClient,
         resource: &Resource,
         object: &Value,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult {
         let dependents = self.dependents_of(cluster.api(), object.uid());
         for (kind, dependent) in &dependents {
             if !dependent.is_terminating() {
@@ -173,7 +169,7 @@ impl GarbageCollector {
         cluster: &mut ControllerClient,
         resource: &Resource,
         object: &Value,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult {
         for (kind, dependent) in self.dependents_of(cluster.api(), object.uid()) {
             cluster.release(&kind, &dependent, object.uid())?;
         }
@@ -186,7 +182,7 @@ fn update_without_finalizer(
     resource: &Resource,
     object: &Value,
     finalizer: &str,
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let mut released = object.clone();
     remove_finalizer(&mut released, finalizer);
     cluster.update(resource, released).map(drop)
@@ -209,7 +205,7 @@ fn resolve_owner(
     api: &ApiServer,
     dependent: &Value,
     owner: &Owner,
-) -> Result<Option<Arc<Value>>, ApiError> {
+) -> ApiResult<Option<Arc<Value>>> {
     let Some(resource) = api.resource_of_kind(&owner.api_version, &owner.kind) else {
         let why = format!(
             "cannot look up owner: kind {} is not served in {}",

@@ -8,13 +8,11 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    client::ControllerClient,
-    object::{Key, Meta},
+    client::{ApiResult, ControllerClient},
+    object::{Key, Meta, timestamp_to_json},
     queue::{Controller, Requeue},
 };
-use crate::api::{
-    ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES,
-};
+use crate::api::{ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES};
 pub use crate::compat::controllers_namespaces::*;
 
 /// The controller that empties and finalizes terminating namespaces.
@@ -40,17 +38,11 @@ impl Controller for NamespaceController {
         }
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
-        let Some(namespace) = cluster.get(&NAMESPACES, "", &key.name) else {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+        let namespace = cluster.get(&NAMESPACES, "", &key.name);
+        let Some(namespace) = namespace.filter(|it| it.is_terminating()) else {
             return Ok(Requeue::No);
         };
-        if !namespace.is_terminating() {
-            return Ok(Requeue::No);
-        }
         if namespace.text("/status/phase") != "Terminating" {
             let mut marked = (*namespace).clone();
             marked["status"]["phase"] = "Terminating".into();
@@ -61,7 +53,7 @@ impl Controller for NamespaceController {
         if left.is_empty() && !namespace.items("/spec/finalizers").is_empty() {
             let live = cluster.get(&NAMESPACES, "", &key.name);
             let mut released = live.map_or_else(|| (*namespace).clone(), |live| (*live).clone());
-            released["spec"]["finalizers"] = serde_json::json!([]);
+            released["spec"]["finalizers"] = json!([]);
             cluster.update_subresource(&NAMESPACES, "finalize", released)?;
         }
         Ok(Requeue::No)
@@ -91,25 +83,25 @@ impl RemainingContent {
                 items.map(|(what, count)| format!("{what} {verb} {count} resource instances"));
             items.collect::<Vec<_>>().join(", ")
         };
-        let fine = |kind, reason, message: &str| (kind, false, reason, message.to_owned());
+        let cleared = |kind, reason, message: &str| (kind, false, reason, message.to_owned());
         [
-            fine(
+            cleared(
                 "NamespaceDeletionDiscoveryFailure",
                 "ResourcesDiscovered",
                 "All resources successfully discovered",
             ),
-            fine(
+            cleared(
                 "NamespaceDeletionGroupVersionParsingFailure",
                 "ParsedGroupVersions",
                 "All legacy kube types successfully parsed",
             ),
-            fine(
+            cleared(
                 "NamespaceDeletionContentFailure",
                 "ContentDeleted",
                 "All content successfully deleted, may be waiting on finalization",
             ),
             if self.objects.is_empty() {
-                fine(
+                cleared(
                     "NamespaceContentRemaining",
                     "ContentRemoved",
                     "All content successfully removed",
@@ -120,7 +112,7 @@ impl RemainingContent {
                 ("NamespaceContentRemaining", true, "SomeResourcesRemain", message)
             },
             if self.finalizers.is_empty() {
-                fine(
+                cleared(
                     "NamespaceFinalizersRemaining",
                     "ContentHasNoFinalizers",
                     "All content-preserving finalizers finished",
@@ -140,17 +132,17 @@ fn update_conditions(
     cluster: &mut ControllerClient,
     name: &str,
     left: &RemainingContent,
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let Some(live) = cluster.get(&NAMESPACES, "", name) else {
         return Ok(());
     };
-    let now = cluster.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    let now = timestamp_to_json(cluster.now());
     let known = live.items("/status/conditions");
     let conditions = left.conditions().map(|(kind, holds, reason, message)| {
         let status = if holds { "True" } else { "False" };
         let before = known.iter().find(|it| it["type"] == kind);
         let since = before.filter(|it| it["status"] == status);
-        let since = since.map_or(json!(now), |it| it["lastTransitionTime"].clone());
+        let since = since.map_or(now.clone(), |it| it["lastTransitionTime"].clone());
         json!({
             "type": kind, "status": status, "lastTransitionTime": since, "reason": reason,
             "message": message,
@@ -160,16 +152,13 @@ fn update_conditions(
     if live["status"]["conditions"] == conditions {
         return Ok(());
     }
-    let mut told = (*live).clone();
-    told["status"]["conditions"] = conditions;
-    cluster.update_status(&NAMESPACES, told).map(drop)
+    let mut updated = (*live).clone();
+    updated["status"]["conditions"] = conditions;
+    cluster.update_status(&NAMESPACES, updated).map(drop)
 }
 
 /// Deletes all objects in a namespace, and returns those that remain.
-fn delete_contents(
-    cluster: &mut ControllerClient,
-    namespace: &str,
-) -> Result<RemainingContent, ApiError> {
+fn delete_contents(cluster: &mut ControllerClient, namespace: &str) -> ApiResult<RemainingContent> {
     let resources = cluster.api().resources();
     let options =
         DeleteOptions { propagation: Some(Propagation::Background), ..DeleteOptions::default() };

@@ -12,15 +12,15 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{
-    client::ControllerClient,
-    object::{Key, Meta, set_condition, timestamp_from_json, timestamp_to_json},
+    client::{ApiResult, ControllerClient},
+    object::{Key, Meta, timestamp_from_json, timestamp_to_json, with_conditions},
     pods,
     queue::{Controller, Requeue},
-    scheduler::tolerations,
+    scheduler::tolerations::{self, Tolerated},
     timings::Timings,
 };
 use crate::api::{
-    ApiError, ApiServer, DeleteOptions, ObjectChange,
+    ApiServer, DeleteOptions, ObjectChange,
     resource::{NODES, PODS},
 };
 pub use crate::compat::controllers_node_lifecycle::*;
@@ -83,19 +83,15 @@ impl Controller for NodeLifecycleController {
         key.map(|node| Key::new("", node)).into_iter().collect()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some(node) = cluster.get(&NODES, "", &key.name) else {
             return self.delete_orphaned_pods(cluster, &key.name);
         };
         self.gone.remove(&key.name);
         let silent = self.silent.lock().get(&key.name).copied();
-        let judged_at = silent.map(|since| self.unreachable_at(since));
+        let deadline = silent.map(|since| self.unreachable_at(since));
         let mut again = Requeue::No;
-        match judged_at {
+        match deadline {
             Some(at) if at > cluster.now() => again = Requeue::At(at),
             Some(_) => mark_node_unreachable(cluster, &node)?,
             None => mark_node_ready(cluster, &node)?,
@@ -120,7 +116,7 @@ impl NodeLifecycleController {
         &mut self,
         cluster: &mut ControllerClient,
         node: &str,
-    ) -> Result<Requeue, ApiError> {
+    ) -> ApiResult<Requeue> {
         let left = pods_on_node(cluster, node);
         if left.is_empty() {
             self.gone.remove(node);
@@ -140,7 +136,7 @@ fn pods_on_node(cluster: &ControllerClient, node: &str) -> Vec<Arc<Value>> {
     all.into_iter().filter(|pod| pods::node_name(pod) == Some(node)).collect()
 }
 
-fn force_delete_pod(cluster: &mut ControllerClient, pod: &Value) -> Result<(), ApiError> {
+fn force_delete_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
     let options = DeleteOptions {
         grace_period_seconds: Some(0),
         uid: Some(pod.uid().to_owned()),
@@ -150,81 +146,69 @@ fn force_delete_pod(cluster: &mut ControllerClient, pod: &Value) -> Result<(), A
 }
 
 /// Sets the node's conditions to `Unknown` and marks its pods as not ready.
-fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> Result<(), ApiError> {
+fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
     let ready = node.condition("Ready").map(|entry| entry.text("/status"));
     if ready == Some("Unknown") {
         return Ok(());
     }
     let now = cluster.now();
-    let mut lost = node.clone();
-    let mut conditions = lost.items("/status/conditions").to_vec();
-    for kind in ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"] {
+    let conditions = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"].map(|kind| {
         let heartbeat = node.condition(kind).map(|entry| entry["lastHeartbeatTime"].clone());
-        let condition = json!({
+        json!({
             "type": kind, "status": "Unknown", "reason": "NodeStatusUnknown",
             "message": "Kubelet stopped posting node status.", "lastHeartbeatTime": heartbeat,
-        });
-        set_condition(&mut conditions, condition, now);
-    }
-    lost["status"]["conditions"] = conditions.into();
-    let lost = cluster.update_status(&NODES, lost)?;
+        })
+    });
+    let lost = cluster.update_status(&NODES, with_conditions(node, conditions, now))?;
     let message = format!("Node {} status is now: NodeNotReady", node.name());
     cluster.record_event(&lost, "NodeNotReady", &message);
     for pod in pods_on_node(cluster, node.name()) {
         if !pods::is_ready(&pod) {
             continue;
         }
-        let mut unready = (*pod).clone();
-        let mut conditions = unready.items("/status/conditions").to_vec();
         let mut condition = pod.condition("Ready").cloned().unwrap_or_default();
         condition["status"] = "False".into();
-        set_condition(&mut conditions, condition, now);
-        unready["status"]["conditions"] = conditions.into();
-        cluster.update_status(&PODS, unready)?;
+        cluster.update_status(&PODS, with_conditions(&pod, [condition], now))?;
         cluster.record_warning(&pod, "NodeNotReady", "Node is not ready");
     }
     Ok(())
 }
 
 /// Restores the node's healthy conditions. A real kubelet does this itself, but simulated kubelets send no heartbeats.
-fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> Result<(), ApiError> {
+fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
     if node.condition_is_true("Ready") || node.condition("Ready").is_none() {
         return Ok(());
     }
     let now = cluster.now();
-    let mut well = node.clone();
-    let mut conditions = well.items("/status/conditions").to_vec();
-    for (kind, status, reason, message) in HEALTHY_NODE_CONDITIONS {
-        let condition = json!({
+    let conditions = HEALTHY_NODE_CONDITIONS.map(|(kind, status, reason, message)| {
+        json!({
             "type": kind, "status": status, "reason": reason, "message": message,
             "lastHeartbeatTime": timestamp_to_json(now),
-        });
-        set_condition(&mut conditions, condition, now);
-    }
-    well["status"]["conditions"] = conditions.into();
-    let well = cluster.update_status(&NODES, well)?;
+        })
+    });
+    let healthy = cluster.update_status(&NODES, with_conditions(node, conditions, now))?;
     let message = format!("Node {} status is now: NodeReady", node.name());
-    cluster.record_event(&well, "NodeReady", &message);
+    cluster.record_event(&healthy, "NodeReady", &message);
     Ok(())
 }
 
 /// Adds or removes the `unreachable` and `unschedulable` taints to match the node's state.
-fn sync_taints(cluster: &mut ControllerClient, name: &str) -> Result<(), ApiError> {
+fn sync_taints(cluster: &mut ControllerClient, name: &str) -> ApiResult {
     let Some(node) = cluster.get(&NODES, "", name) else {
         return Ok(());
     };
     let unreachable = node.condition("Ready").is_some_and(|entry| entry["status"] == "Unknown");
-    let wanted = [
+    let managed = [
         (UNREACHABLE_TAINT, "NoSchedule", unreachable),
         (UNREACHABLE_TAINT, "NoExecute", unreachable),
         (UNSCHEDULABLE_TAINT, "NoSchedule", node["spec"]["unschedulable"] == true),
     ];
     let mut taints = node.items("/spec/taints").to_vec();
-    for (key, effect, wanted) in wanted {
-        let is_it = |taint: &Value| taint["key"] == key && taint["effect"] == effect;
-        if !wanted {
-            taints.retain(|taint| !is_it(taint));
-        } else if !taints.iter().any(is_it) {
+    for (key, effect, applies) in managed {
+        let matches = |taint: &Value| taint["key"] == key && taint["effect"] == effect;
+        if !applies {
+            taints.retain(|taint| !matches(taint));
+        } else if !taints.iter().any(matches) {
             taints.push(json!({"key": key, "effect": effect, "timeAdded": timestamp_to_json(cluster.now())}));
         }
     }
@@ -245,7 +229,7 @@ fn is_no_execute(taint: &Value) -> bool {
 }
 
 /// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
-fn evict_intolerant_pods(cluster: &mut ControllerClient, name: &str) -> Result<Requeue, ApiError> {
+fn evict_intolerant_pods(cluster: &mut ControllerClient, name: &str) -> ApiResult<Requeue> {
     let Some(node) = cluster.get(&NODES, "", name) else {
         return Ok(Requeue::No);
     };
@@ -272,18 +256,14 @@ fn evict_intolerant_pods(cluster: &mut ControllerClient, name: &str) -> Result<R
     Ok(again)
 }
 
-fn evict_pod(cluster: &mut ControllerClient, pod: &Value) -> Result<(), ApiError> {
+fn evict_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
     let message = format!("Marking for deletion Pod {}/{}", pod.namespace(), pod.name());
     cluster.record_event(pod, "TaintManagerEviction", &message);
-    let mut marked = pod.clone();
-    let mut conditions = marked.items("/status/conditions").to_vec();
     let condition = json!({
         "type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager",
         "message": "Taint manager: deleting due to NoExecute taint",
     });
-    set_condition(&mut conditions, condition, cluster.now());
-    marked["status"]["conditions"] = conditions.into();
-    cluster.update_status(&PODS, marked)?;
+    cluster.update_status(&PODS, with_conditions(pod, [condition], cluster.now()))?;
     cluster.delete_named(&PODS, pod.namespace(), pod.name()).map(drop)
 }
 
@@ -292,11 +272,9 @@ fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Times
     let times = taints.iter().filter_map(|taint| {
         let since = timestamp_from_json(&taint["timeAdded"]).unwrap_or(now);
         match tolerations::tolerated_for(pod, taint) {
-            tolerations::Tolerated::Forever => None,
-            tolerations::Tolerated::Never => Some(since),
-            tolerations::Tolerated::Seconds(seconds) => {
-                Some(since + SignedDuration::from_secs(seconds))
-            }
+            Tolerated::Forever => None,
+            Tolerated::Never => Some(since),
+            Tolerated::Seconds(seconds) => Some(since + SignedDuration::from_secs(seconds)),
         }
     });
     times.min()

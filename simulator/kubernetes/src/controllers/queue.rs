@@ -59,33 +59,42 @@ pub struct WorkQueue {
 }
 
 /// A set of keys, ordered by the time at which each is due.
-#[derive(Debug, Default)]
-struct DelayQueue {
-    due: BTreeMap<Key, Timestamp>,
-    order: BTreeSet<(Timestamp, Key)>,
+#[derive(Debug)]
+pub(crate) struct DelayQueue<K = Key> {
+    due: BTreeMap<K, Timestamp>,
+    order: BTreeSet<(Timestamp, K)>,
 }
 
-impl DelayQueue {
+impl<K> Default for DelayQueue<K> {
+    fn default() -> Self {
+        Self { due: BTreeMap::new(), order: BTreeSet::new() }
+    }
+}
+
+impl<K: Clone + Ord> DelayQueue<K> {
     /// Queues `key` for `at`. A key that is already queued keeps the earlier time.
-    fn add(&mut self, key: Key, at: Timestamp) {
-        if let Some(known) = self.due.get(&key) {
-            if *known <= at {
-                return;
-            }
-            self.order.remove(&(*known, key.clone()));
+    pub(crate) fn add(&mut self, key: K, at: Timestamp) {
+        if self.due.get(&key).is_none_or(|known| at < *known) {
+            self.cancel(&key);
+            self.order.insert((at, key.clone()));
+            self.due.insert(key, at);
         }
-        self.order.insert((at, key.clone()));
-        self.due.insert(key, at);
     }
 
-    fn pop(&mut self, now: Timestamp) -> Option<Key> {
+    pub(crate) fn cancel(&mut self, key: &K) {
+        if let Some(at) = self.due.remove(key) {
+            self.order.remove(&(at, key.clone()));
+        }
+    }
+
+    pub(crate) fn pop(&mut self, now: Timestamp) -> Option<K> {
         self.next_due_time().filter(|at| *at <= now)?;
         let (_, key) = self.order.pop_first()?;
         self.due.remove(&key);
         Some(key)
     }
 
-    fn next_due_time(&self) -> Option<Timestamp> {
+    pub(crate) fn next_due_time(&self) -> Option<Timestamp> {
         self.order.first().map(|(at, _)| *at)
     }
 }

@@ -5,12 +5,12 @@ use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
 
 use super::{
-    client::ControllerClient,
+    client::{ApiResult, ControllerClient},
     object::{Key, Meta},
     queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange, namespace_usage,
+    ApiServer, ObjectChange, namespace_usage,
     resource::{PODS, RESOURCE_QUOTAS},
 };
 pub use crate::compat::controllers_quotas::*;
@@ -45,25 +45,16 @@ impl Controller for ResourceQuotaController {
         quotas.iter().map(|quota| Key::from_object(quota)).collect()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some(quota) = cluster.get(&RESOURCE_QUOTAS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
         let hard = &quota["spec"]["hard"];
         let total = namespace_usage(cluster.api(), &key.namespace);
-        let used: Map<String, Value> = hard
-            .as_object()
-            .into_iter()
-            .flatten()
-            .map(|(name, _)| {
-                let used = total.get(name).copied().unwrap_or_default();
-                (name.clone(), used.to_string().into())
-            })
-            .collect();
+        let used = hard.as_object().into_iter().flatten().map(|(name, _)| {
+            (name.clone(), Value::from(total.get(name).copied().unwrap_or_default().to_string()))
+        });
+        let used: Map<String, Value> = used.collect();
         let status = json!({"hard": hard, "used": used});
         if status != quota["status"] {
             let mut counted = (*quota).clone();

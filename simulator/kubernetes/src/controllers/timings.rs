@@ -9,7 +9,6 @@ use rand::{Rng, SeedableRng, rngs::SmallRng};
 /// A range from which random delays are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
-    /// The minimum delay.
     pub least: SignedDuration,
     /// The maximum delay, inclusive.
     pub most: SignedDuration,
@@ -22,7 +21,6 @@ impl Delay {
         Self { least: SignedDuration::from_millis(least), most: SignedDuration::from_millis(most) }
     }
 
-    /// No delay at all.
     pub const NONE: Self = Self::millis(0, 0);
 }
 

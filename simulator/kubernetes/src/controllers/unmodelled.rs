@@ -2,12 +2,12 @@
 //! handles them, so the user would otherwise wait for pods in vain.
 
 use super::{
-    client::ControllerClient,
+    client::{ApiResult, ControllerClient},
     object::Key,
     queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange, Resource,
+    ApiServer, ObjectChange, Resource,
     resource::{DEPLOYMENTS, JOBS, REPLICA_SETS},
 };
 pub use crate::compat::controllers_unmodelled::*;
@@ -32,11 +32,7 @@ impl Controller for UnmodelledKindWarner {
         }
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         for kind in UNMODELLED_KINDS {
             if let Some(object) = cluster.get(kind, &key.namespace, &key.name) {
                 let message = format!(

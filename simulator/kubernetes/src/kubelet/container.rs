@@ -53,7 +53,7 @@ pub(super) struct ContainerWorker {
     pub(super) retry_at: Option<Timestamp>,
     pub(super) probes: Vec<Probe>,
     last: Option<ContainerExit>,
-    shown: ContainerView,
+    reported: ContainerView,
 }
 
 impl ContainerWorker {
@@ -63,7 +63,18 @@ impl ContainerWorker {
             let settings = ProbeSettings::from_container(container, purpose)?;
             probes.extend(settings.map(|settings| Probe::new(purpose, settings, now)));
         }
-        Ok(Self {
+        Ok(Self { probes, ..Self::without_probes(container) })
+    }
+
+    /// Creates a worker for a container that can never run because its probe is unusable.
+    pub(super) fn new_blocked(container: &Value, why: &UnsupportedSpec) -> Self {
+        let reason = "CreateContainerConfigError".to_owned();
+        let blocked = Some(WaitingReason { reason, message: why.to_string() });
+        Self { blocked, ..Self::without_probes(container) }
+    }
+
+    fn without_probes(container: &Value) -> Self {
+        Self {
             name: container.text("/name").to_owned(),
             state: RuntimeState::Fresh,
             restarts: 0,
@@ -75,34 +86,9 @@ impl ContainerWorker {
             pull: Backoff::default(),
             pull_failed: None,
             retry_at: None,
-            probes,
-            last: None,
-            shown: creating_view(),
-        })
-    }
-
-    /// Creates a worker for a container that can never run because its probe is unusable.
-    pub(super) fn new_blocked(container: &Value, why: &UnsupportedSpec) -> Self {
-        let name = container.text("/name").to_owned();
-        let blocked = WaitingReason {
-            reason: "CreateContainerConfigError".to_owned(),
-            message: why.to_string(),
-        };
-        Self {
-            name,
-            state: RuntimeState::Fresh,
-            restarts: 0,
-            start_at: None,
-            kill_at: None,
-            stopping: false,
-            blocked: Some(blocked),
-            crash: Backoff::default(),
-            pull: Backoff::default(),
-            pull_failed: None,
-            retry_at: None,
             probes: Vec::new(),
             last: None,
-            shown: creating_view(),
+            reported: creating_view(),
         }
     }
 
@@ -151,14 +137,8 @@ impl ContainerWorker {
         let RuntimeState::Running { id, since } = self.state else {
             return;
         };
-        self.state = RuntimeState::Exited(ContainerExit {
-            id,
-            code,
-            cause,
-            message,
-            started: since,
-            finished: at,
-        });
+        let exit = ContainerExit { id, code, cause, message, started: since, finished: at };
+        self.state = RuntimeState::Exited(exit);
         self.kill_at = None;
         self.stopping = false;
         self.blocked = None;
@@ -184,19 +164,19 @@ impl ContainerWorker {
             (RuntimeState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended.clone()),
             _ => self.last.clone(),
         };
-        if self.shown.state != state && matches!(state, ReportedState::Running { .. }) {
+        if self.reported.state != state && matches!(state, ReportedState::Running { .. }) {
             for probe in &mut self.probes {
                 probe.skip_missed(now);
             }
         }
-        self.shown.state = state;
-        self.shown.last = last;
-        self.shown.restarts = self.restarts;
+        self.reported.state = state;
+        self.reported.last = last;
+        self.reported.restarts = self.restarts;
     }
 
     /// Returns the last observed state, with `started` and `ready` set from the probe results.
     pub(super) fn view(&self) -> ContainerView {
-        let mut view = self.shown.clone();
+        let mut view = self.reported.clone();
         let running = match view.state {
             ReportedState::Running { id, .. } if self.running_id() == Some(id) => Some(id),
             _ => None,
@@ -209,7 +189,7 @@ impl ContainerWorker {
 
     /// Returns the container's exit if the kubelet has observed it and not restarted the container yet.
     pub(super) fn observed_exit(&self) -> Option<&ContainerExit> {
-        match (&self.state, &self.shown.state) {
+        match (&self.state, &self.reported.state) {
             (RuntimeState::Exited(ended), ReportedState::Terminated(seen)) if ended == seen => {
                 Some(ended)
             }
@@ -223,15 +203,13 @@ impl ContainerWorker {
     }
 
     fn has_passed_probe(&self, purpose: ProbeKind, id: ContainerId) -> bool {
-        self.probes
-            .iter()
-            .find(|probe| probe.purpose == purpose)
-            .is_none_or(|probe| probe.has_passed(id))
+        let probe = self.probes.iter().find(|probe| probe.purpose == purpose);
+        probe.is_none_or(|probe| probe.has_passed(id))
     }
 
     /// Returns the target for probes, once the kubelet has observed the container running.
     pub(super) fn probe_target(&self, terminating: bool) -> Option<ProbeTarget> {
-        let ReportedState::Running { id, since } = self.shown.state else {
+        let ReportedState::Running { id, since } = self.reported.state else {
             return None;
         };
         (self.running_id() == Some(id)).then(|| ProbeTarget {
@@ -257,21 +235,14 @@ impl ContainerWorker {
 
     /// Returns the time of the next due probe, start or kill.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
-        let seen = matches!(self.shown.state, ReportedState::Running { id, .. } if self.running_id() == Some(id));
+        let seen = matches!(self.reported.state, ReportedState::Running { id, .. } if self.running_id() == Some(id));
         let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next_attempt_time);
         probes.chain(self.start_at).chain(self.kill_at).min()
     }
 }
 
 fn creating_view() -> ContainerView {
-    ContainerView {
-        state: ReportedState::Waiting {
-            reason: "ContainerCreating".to_owned(),
-            message: String::new(),
-        },
-        last: None,
-        restarts: 0,
-        ready: false,
-        started: false,
-    }
+    let state =
+        ReportedState::Waiting { reason: "ContainerCreating".to_owned(), message: String::new() };
+    ContainerView { state, last: None, restarts: 0, ready: false, started: false }
 }

@@ -42,12 +42,10 @@ pub enum ReportedState {
     Waiting {
         /// The reason code, such as `ContainerCreating` or `CrashLoopBackOff`.
         reason: String,
-        /// A human-readable explanation.
         message: String,
     },
     Running {
         id: ContainerId,
-        /// The time at which the container started.
         since: Timestamp,
     },
     /// The container has exited and has not been restarted yet.

@@ -58,7 +58,7 @@ pub fn resolve_env(
     api: &ApiServer,
     pod: &Value,
     container: &Value,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
 ) -> Result<BTreeMap<String, String>, ContainerConfigError> {
     let mut all = service_links(api, pod);
     for source in container.items("/envFrom") {
@@ -66,7 +66,7 @@ pub fn resolve_env(
     }
     let mut own = BTreeMap::new();
     for variable in container.items("/env") {
-        if let Some(value) = resolve_env_var(api, pod, variable, place, &own)? {
+        if let Some(value) = resolve_env_var(api, pod, variable, addresses, &own)? {
             own.insert(variable.text("/name").to_owned(), value);
         }
     }
@@ -82,7 +82,7 @@ pub fn expand_arguments(
     variables: &BTreeMap<String, String>,
 ) -> Vec<String> {
     let listed = container[field].as_array().map_or(&[][..], Vec::as_slice);
-    listed.iter().filter_map(Value::as_str).map(|word| expand_variables(word, variables)).collect()
+    listed.iter().filter_map(Value::as_str).map(|text| expand_variables(text, variables)).collect()
 }
 
 /// Replaces each `$(NAME)` with its value. `$$` escapes a dollar sign; unknown names are kept.
@@ -118,7 +118,7 @@ fn resolve_env_var(
     api: &ApiServer,
     pod: &Value,
     variable: &Value,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
     earlier: &BTreeMap<String, String>,
 ) -> Result<Option<String>, ContainerConfigError> {
     let from = &variable["valueFrom"];
@@ -126,7 +126,7 @@ fn resolve_env_var(
         return Ok(Some(expand_variables(variable.text("/value"), earlier)));
     }
     if let Some(path) = from["fieldRef"]["fieldPath"].as_str() {
-        return resolve_field_ref(pod, path, place).map(Some);
+        return resolve_field_ref(pod, path, addresses).map(Some);
     }
     for (source, resource, kinds) in [
         ("configMapKeyRef", &CONFIG_MAPS, ("configmap", "ConfigMap")),
@@ -167,7 +167,7 @@ fn resolve_env_var(
 pub fn resolve_field_ref(
     pod: &Value,
     path: &str,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
 ) -> Result<String, ContainerConfigError> {
     let keyed = |prefix: &str| path.strip_prefix(prefix)?.strip_suffix("']");
     if let Some(key) = keyed("metadata.labels['") {
@@ -182,8 +182,8 @@ pub fn resolve_field_ref(
         "metadata.uid" => pod.uid(),
         "spec.nodeName" => pod.text("/spec/nodeName"),
         "spec.serviceAccountName" => pod.text("/spec/serviceAccountName"),
-        "status.podIP" | "status.podIPs" => &place.pod_ip,
-        "status.hostIP" | "status.hostIPs" => &place.host_ip,
+        "status.podIP" | "status.podIPs" => &addresses.pod_ip,
+        "status.hostIP" | "status.hostIPs" => &addresses.host_ip,
         _ => return Err(ContainerConfigError::NotModelled(format!("fieldPath {path}"))),
     };
     Ok(text.to_owned())
@@ -207,13 +207,9 @@ fn resolve_env_from(
         return Err(ContainerConfigError::Missing { kind, name: name.to_owned() });
     };
     let prefix = source.text("/prefix");
-    Ok(content::decode_entries(&object)
-        .into_iter()
-        .map(|(key, value)| {
-            let value = String::from_utf8_lossy(&value).into_owned();
-            (format!("{prefix}{key}"), value)
-        })
-        .collect())
+    let entries = content::decode_entries(&object).into_iter();
+    let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
+    Ok(entries.map(|(key, value)| (format!("{prefix}{key}"), text(&value))).collect())
 }
 
 /// Returns the service link variables for the API server and the Services in the pod's namespace.

@@ -19,7 +19,6 @@ mod removal;
 mod running;
 mod shutdown;
 pub mod status;
-mod sync_queue;
 mod termination;
 pub mod volumes;
 
@@ -40,13 +39,13 @@ use super::{
         events::{EventRecorder, EventStyle},
         object::Meta,
         pods,
-        timings::{DelaySampler, Timings},
+        queue::DelayQueue,
+        timings::{Delay, DelaySampler, Timings},
     },
     runtime::{ContainerId, ContainerRuntime, Observation, Signal},
 };
 pub use crate::compat::kubelet::*;
 use crate::controllers::client::{ControllerClient, TraceEntry};
-use sync_queue::{PodLocation, PodSyncQueue};
 
 /// The operating state of a node and its kubelet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,10 +61,15 @@ pub enum Power {
 }
 
 impl Power {
-    /// Whether the kubelet runs in this state.
     fn is_kubelet_running(self) -> bool {
         matches!(self, Self::On | Self::OldFiles)
     }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct PodLocation {
+    node: String,
+    pod_uid: String,
 }
 
 /// One node's kubelet.
@@ -87,7 +91,8 @@ pub struct Kubelets {
     timings: Timings,
     draw: DelaySampler,
     nodes: BTreeMap<String, Kubelet>,
-    agenda: PodSyncQueue,
+    /// The next sync time of each pod.
+    syncs: DelayQueue<PodLocation>,
     running: BTreeMap<ContainerId, PodLocation>,
     token: u64,
 }
@@ -109,19 +114,14 @@ impl Kubelets {
             timings,
             draw: DelaySampler::new(seed),
             nodes: BTreeMap::new(),
-            agenda: PodSyncQueue::default(),
+            syncs: DelayQueue::default(),
             running: BTreeMap::new(),
             token: 1,
         }
     }
 
-    /// Adds a node with a kubelet.
     pub fn add_node(&mut self, name: &str, ip: &str) {
-        let most = self.timings.relist.as_nanos();
-        let relist = super::controllers::timings::Delay {
-            least: SignedDuration::ZERO,
-            most: SignedDuration::from_nanos(i64::try_from(most).unwrap_or(0)),
-        };
+        let relist = Delay { least: SignedDuration::ZERO, most: self.timings.relist };
         let node = NodeInfo {
             name: name.to_owned(),
             ip: ip.to_owned(),
@@ -163,13 +163,12 @@ impl Kubelets {
         let Some(node) = pods::node_name(&change.object) else {
             return;
         };
-        if !self.nodes.contains_key(node) {
+        let Some(kubelet) = self.nodes.get_mut(node) else {
             return;
-        }
+        };
         let location =
             PodLocation { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
         let at = now + self.draw.delay(self.timings.kubelet);
-        let kubelet = self.nodes.get_mut(node).expect("looked up above");
         match kubelet.pods.get_mut(&location.pod_uid) {
             Some(worker) if is_own_write(worker, change) => return,
             Some(worker) => {
@@ -182,13 +181,13 @@ impl Kubelets {
             None if change.deleted => return,
             None => {}
         }
-        self.agenda.schedule(location, at);
+        self.syncs.add(location, at);
     }
 
     /// Returns the earliest time at which any kubelet has work due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
-        self.agenda.next_deadline()
+        self.syncs.next_due_time()
     }
 
     /// Handles runtime events and runs all due pod syncs. Returns whether there was any work.
@@ -204,7 +203,7 @@ impl Kubelets {
             busy = true;
             self.handle_runtime_event(api, runtime, notes, now, observation);
         }
-        while let Some(location) = self.agenda.pop_due(now) {
+        while let Some(location) = self.syncs.pop(now) {
             busy = true;
             self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
                 worker.step(context);
@@ -231,9 +230,8 @@ impl Kubelets {
 
     /// Returns the saved log of a container that the runtime has already removed.
     pub(super) fn saved_log(&self, run: ContainerId) -> Option<Vec<String>> {
-        let mut kubelets = self.nodes.values();
-        kubelets
-            .find_map(|kubelet| kubelet.pods.values().find_map(|pod| pod.logs.get(&run).cloned()))
+        let mut workers = self.nodes.values().flat_map(|kubelet| kubelet.pods.values());
+        workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
     /// Switches a node, or its kubelet alone, off or on.
@@ -260,15 +258,14 @@ impl Kubelets {
         }
         let uids: Vec<String> = kubelet.pods.keys().cloned().collect();
         if power == Power::Off && before != Power::Off {
-            for id in uids.iter().flat_map(|uid| kubelet.pods[uid].containers.iter()) {
-                if let Some(id) = id.running_id() {
-                    runtime.signal(id, Signal::Kill);
-                }
+            let containers = kubelet.pods.values().flat_map(|pod| &pod.containers);
+            for id in containers.filter_map(ContainerWorker::running_id) {
+                runtime.signal(id, Signal::Kill);
             }
         }
         for pod_uid in uids {
             let location = PodLocation { node: node.to_owned(), pod_uid };
-            self.agenda.cancel(&location);
+            self.syncs.cancel(&location);
             if power.is_kubelet_running() {
                 self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
                     worker.abandon_probes();
@@ -281,8 +278,7 @@ impl Kubelets {
         }
         if power.is_kubelet_running() {
             let kubelet = self.nodes.get_mut(node).expect("looked up above");
-            let missed = std::mem::take(&mut kubelet.missed);
-            for observation in missed {
+            for observation in std::mem::take(&mut kubelet.missed) {
                 self.handle_runtime_event(api, runtime, notes, now, observation);
             }
             self.resync_node_pods(api, node, now);
@@ -294,7 +290,7 @@ impl Kubelets {
         for pod in api.list(&PODS, None) {
             if pods::node_name(&pod) == Some(node) {
                 let location = PodLocation { node: node.to_owned(), pod_uid: pod.uid().to_owned() };
-                self.agenda.schedule(location, now);
+                self.syncs.add(location, now);
             }
         }
     }
@@ -379,11 +375,11 @@ impl Kubelets {
         if worker.stage == PodStage::Gone || (worker.stage == PodStage::Finished && worker.removed)
         {
             kubelet.pods.remove(uid);
-            self.running.retain(|_, place| place != location);
+            self.running.retain(|_, known| known != location);
         }
         match next {
-            Some(at) => self.agenda.schedule(location.clone(), at),
-            None => self.agenda.cancel(location),
+            Some(at) => self.syncs.add(location.clone(), at),
+            None => self.syncs.cancel(location),
         }
     }
 }

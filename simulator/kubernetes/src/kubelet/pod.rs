@@ -12,7 +12,7 @@ use super::{
     container_status::{ContainerView, TerminationCause},
     environment::PodAddresses,
     pod_context::PodContext,
-    probe::{ProbeKind, UnsupportedSpec},
+    probe::UnsupportedSpec,
     status::{self, PodView},
     volumes,
 };
@@ -86,7 +86,7 @@ impl PodWorker {
             relist_at: None,
             pod,
         };
-        if worker.containers.iter().any(|container| container.blocked.is_some()) {
+        if worker.has_blocked_container() {
             // A container that cannot run is reported in the status but never started.
             worker.stage_at = None;
             worker.relist_at = Some(context.next_relist());
@@ -197,10 +197,8 @@ impl PodWorker {
                 self.ip = Some(ip);
                 self.sandbox = true;
                 self.stage = PodStage::Running;
-                context.cluster.trace(format_args!(
-                    "sandbox of {}/{} at {ip}",
-                    sandbox.namespace, sandbox.name
-                ));
+                let Sandbox { namespace, name, .. } = &sandbox;
+                context.cluster.trace(format_args!("sandbox of {namespace}/{name} at {ip}"));
                 self.schedule_container_starts(context);
                 self.relist_at = Some(context.next_relist());
             }
@@ -214,8 +212,8 @@ impl PodWorker {
 
     /// Schedules staggered starts for all containers that may run now.
     pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
-        let (mut at, turn) = (context.now(), self.runnable_containers());
-        for container in &mut self.containers[turn] {
+        let (mut at, runnable) = (context.now(), self.runnable_containers());
+        for container in &mut self.containers[runnable] {
             at += context.draw.delay(context.timings.container_start);
             container.start_at = Some(at);
         }
@@ -245,8 +243,7 @@ impl PodWorker {
     }
 
     pub(super) fn refresh_pod(&mut self, context: &PodContext) {
-        let key = (self.pod.namespace(), self.pod.name());
-        match context.cluster.get(&PODS, key.0, key.1) {
+        match context.cluster.get(&PODS, self.pod.namespace(), self.pod.name()) {
             Some(pod) if pod.uid() == self.pod.uid() => self.pod = pod,
             _ => self.removed = true,
         }
@@ -359,14 +356,14 @@ impl PodWorker {
 
     /// Saves the container logs and removes the sandbox. Returns whether there was one.
     pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
-        let there = std::mem::take(&mut self.sandbox);
-        if there {
+        let had_sandbox = std::mem::take(&mut self.sandbox);
+        if had_sandbox {
             let runs = self.containers.iter().flat_map(|it| [it.latest_id(), it.previous_id()]);
             let ended = runs.flatten().map(|id| (id, context.runtime.logs(id)));
             self.logs.extend(ended.filter(|(_, lines)| !lines.is_empty()));
             context.runtime.remove_sandbox(self.pod.uid());
         }
-        there
+        had_sandbox
     }
 
     /// Returns the index of the running container with this ID.
@@ -432,9 +429,4 @@ fn fqdn(pod: &Value) -> Option<String> {
 fn mount_retry_delay(failures: u32) -> SignedDuration {
     let millis = 500_i64.saturating_mul(1 << failures.min(20));
     SignedDuration::from_millis(millis.min(122_000))
-}
-
-/// Whether a failed probe of this kind kills the container.
-pub(super) fn is_fatal_on_failure(purpose: ProbeKind) -> bool {
-    purpose != ProbeKind::Readiness
 }

@@ -9,7 +9,6 @@ use serde_json::Value;
 pub use crate::compat::kubelet_probe::*;
 use crate::runtime::{ContainerId, HttpProbe};
 
-/// The kind of a container probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProbeKind {
     /// Checks that the container has started. The other probes wait for it.
@@ -40,9 +39,7 @@ impl ProbeKind {
             Self::Liveness => "Liveness",
         }
     }
-}
 
-impl ProbeKind {
     /// Returns the verdict assumed for a new container before any attempt.
     fn initial_verdict(self) -> Option<bool> {
         match self {
@@ -53,7 +50,6 @@ impl ProbeKind {
     }
 }
 
-/// The settings of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeSettings {
     /// The request to make.
@@ -80,7 +76,6 @@ pub enum UnsupportedSpec {
     NoPort {
         /// The probe's field in the container spec, such as `livenessProbe`.
         probe: &'static str,
-        /// The undeclared port name.
         port: String,
     },
     /// The probe uses HTTPS; only plain HTTP is modelled.
@@ -103,13 +98,13 @@ impl ProbeSettings {
         if spec.is_null() {
             return Ok(None);
         }
-        let (asked, path) = port_and_path(spec, field)?;
+        let (port, path) = port_and_path(spec, field)?;
         let number = |name: &str, default: i64| spec[name].as_i64().unwrap_or(default);
         let count =
             |name: &str, default: i64| u32::try_from(number(name, default)).unwrap_or(1).max(1);
         Ok(Some(Self {
             http: HttpProbe {
-                port: resolve_port(container, &asked, field)?,
+                port: resolve_port(container, &port, field)?,
                 path: path.to_owned(),
                 timeout_seconds: count("timeoutSeconds", 1),
             },
@@ -147,9 +142,9 @@ fn port_and_path<'a>(
 /// lists alarms, like `/health`, so it is simulated as a request to that path. The query string tells a simulated
 /// learner to reject it.
 fn etcdctl_health_port(command: &Value) -> Option<u16> {
-    let words = command.as_array()?.iter().filter_map(Value::as_str);
-    let (flags, words): (Vec<_>, Vec<_>) = words.partition(|word| word.starts_with('-'));
-    let ["etcdctl" | "/usr/local/bin/etcdctl", "endpoint", "health"] = words[..] else {
+    let arguments = command.as_array()?.iter().filter_map(Value::as_str);
+    let (flags, command): (Vec<_>, Vec<_>) = arguments.partition(|it| it.starts_with('-'));
+    let ["etcdctl" | "/usr/local/bin/etcdctl", "endpoint", "health"] = command[..] else {
         return None;
     };
     let endpoint = match flags[..] {
@@ -192,7 +187,6 @@ pub struct ProbeTarget {
 /// The state of one probe of one container, kept across restarts.
 #[derive(Clone, Debug)]
 pub struct Probe {
-    /// The kind of probe: startup, readiness or liveness.
     pub purpose: ProbeKind,
     pub settings: ProbeSettings,
     next: Timestamp,
@@ -200,7 +194,7 @@ pub struct Probe {
     container: Option<ContainerId>,
     verdict: Option<bool>,
     last: Option<bool>,
-    row: u32,
+    streak: u32,
     on_hold: bool,
 }
 
@@ -216,7 +210,7 @@ impl Probe {
             container: None,
             verdict: None,
             last: None,
-            row: 0,
+            streak: 0,
             on_hold: false,
         }
     }
@@ -255,8 +249,8 @@ impl Probe {
         let ending = target.terminating && self.purpose != ProbeKind::Readiness;
         let ran = now.duration_since(target.running_since).as_secs();
         let early = ran < self.settings.initial_delay.as_secs();
-        let turn = target.started != (self.purpose == ProbeKind::Startup);
-        if self.on_hold || ending || early || !turn {
+        let applies = target.started != (self.purpose == ProbeKind::Startup);
+        if self.on_hold || ending || early || !applies {
             return false;
         }
         self.in_flight = Some(token);
@@ -270,18 +264,18 @@ impl Probe {
         }
         self.in_flight = None;
         if self.last == Some(success) {
-            self.row += 1;
+            self.streak += 1;
         } else {
             self.last = Some(success);
-            self.row = 1;
+            self.streak = 1;
         }
         let needed = if success { self.settings.successes } else { self.settings.failures };
-        if self.row < needed {
+        if self.streak < needed {
             return None;
         }
         if self.purpose == ProbeKind::Startup || (self.purpose == ProbeKind::Liveness && !success) {
             self.on_hold = true;
-            self.row = 0;
+            self.streak = 0;
         }
         let changed = self.verdict != Some(success);
         self.verdict = Some(success);
@@ -351,18 +345,16 @@ mod tests {
 
     #[test]
     fn sockets_and_etcdctl_are_probes_too() {
-        let asks = |probe: Value| {
-            let read = ProbeSettings::from_container(
-                &json!({"livenessProbe": probe}),
-                ProbeKind::Liveness,
-            );
+        let target_of = |probe: Value| {
+            let container = json!({"livenessProbe": probe});
+            let read = ProbeSettings::from_container(&container, ProbeKind::Liveness);
             read.ok().flatten().map(|it| (it.http.port, it.http.is_tcp_only()))
         };
         let etcdctl = |flag| json!({"exec": {"command": ["etcdctl", flag, "endpoint", "health"]}});
-        assert_eq!(asks(json!({"tcpSocket": {"port": 2380}})), Some((2380, true)));
-        assert_eq!(asks(etcdctl("--endpoints=http://localhost:2379")), Some((2379, false)));
-        assert_eq!(asks(etcdctl("--endpoints=http://demo:2379")), None);
-        assert_eq!(asks(etcdctl("--cluster")), None);
+        assert_eq!(target_of(json!({"tcpSocket": {"port": 2380}})), Some((2380, true)));
+        assert_eq!(target_of(etcdctl("--endpoints=http://localhost:2379")), Some((2379, false)));
+        assert_eq!(target_of(etcdctl("--endpoints=http://demo:2379")), None);
+        assert_eq!(target_of(etcdctl("--cluster")), None);
     }
 
     #[test]
@@ -403,8 +395,8 @@ mod tests {
             assert!(probe.start_attempt(target(1, 0), 1, timestamp_at(second)));
             verdicts.push(probe.finish_attempt(1, success));
         }
-        let wanted = [None, Some(true), None, None, None, None, None, Some(false)];
-        assert_eq!(verdicts, wanted);
+        let expected = [None, Some(true), None, None, None, None, None, Some(false)];
+        assert_eq!(verdicts, expected);
     }
 
     #[test]

@@ -29,8 +29,8 @@ impl Kubelets {
                 runtime.remove_sandbox(&pod_uid);
             }
             let node = node.to_owned();
-            self.agenda.cancel(&PodLocation { node, pod_uid });
+            self.syncs.cancel(&PodLocation { node, pod_uid });
         }
-        self.running.retain(|_, place| place.node != node);
+        self.running.retain(|_, location| location.node != node);
     }
 }

@@ -10,7 +10,7 @@ use super::{
     container::{RuntimeState, WaitingReason},
     container_status::TerminationCause,
     environment,
-    pod::{PodStage, PodWorker, SYNC_RETRY_DELAY, is_fatal_on_failure},
+    pod::{PodStage, PodWorker, SYNC_RETRY_DELAY},
     pod_context::PodContext,
     probe::ProbeKind,
     shutdown::terminate_container,
@@ -49,8 +49,8 @@ impl PodWorker {
     /// Applies the restart policy to exited containers and retries those that failed to start.
     pub(super) fn reconcile_containers(&mut self, context: &mut PodContext) {
         let policy = self.pod["spec"]["restartPolicy"].as_str().unwrap_or("Always").to_owned();
-        let (mut ended, turn) = (0, self.runnable_containers());
-        for index in turn.clone() {
+        let (mut ended, runnable) = (0, self.runnable_containers());
+        for index in runnable.clone() {
             let container = &self.containers[index];
             let stuck = container.blocked.is_some() && container.state == RuntimeState::Fresh;
             if stuck && container.start_at.is_none() {
@@ -76,7 +76,7 @@ impl PodWorker {
                 self.restart_with_backoff(index, end.finished, context);
             }
         }
-        if ended > 0 && ended == turn.len() {
+        if ended > 0 && ended == runnable.len() {
             self.mark_finished(context);
         }
     }
@@ -126,14 +126,9 @@ impl PodWorker {
         }
         let message = format!("Back-off pulling image {image:?}");
         let name = &container.name;
-        let warn = |reason| ("Warning", reason);
         context.cluster.record_container_event(&self.pod, name, ("Normal", "BackOff"), &message);
-        context.cluster.record_container_event(
-            &self.pod,
-            name,
-            warn("Failed"),
-            "Error: ImagePullBackOff",
-        );
+        let error = "Error: ImagePullBackOff";
+        context.cluster.record_container_event(&self.pod, name, ("Warning", "Failed"), error);
         container.blocked = Some(WaitingReason { reason: "ImagePullBackOff".to_owned(), message });
     }
 
@@ -237,9 +232,9 @@ impl PodWorker {
 
     fn run_due_probe(&mut self, index: usize, context: &mut PodContext) -> bool {
         let now = context.now();
-        let ending = self.is_terminating();
+        let terminating = self.is_terminating();
         let container = &mut self.containers[index];
-        let Some(target) = container.probe_target(ending) else {
+        let Some(target) = container.probe_target(terminating) else {
             return false;
         };
         for probe in &mut container.probes {
@@ -274,12 +269,11 @@ impl PodWorker {
                 context.runtime.logs(id)
             });
         let container = &mut self.containers[index];
-        context
-            .cluster
-            .trace(format_args!("exit {code} of {}/{} {}", key.0, key.1, container.name));
-        let asked = container.stopping;
+        let name = &container.name;
+        context.cluster.trace(format_args!("exit {code} of {}/{} {name}", key.0, key.1));
+        let was_stopping = container.stopping;
         container.record_exit(code, cause, message, at);
-        if asked {
+        if was_stopping {
             container.refresh_view(context.now());
             self.sync_at = Some(context.now());
         } else {
@@ -299,7 +293,7 @@ impl PodWorker {
         let Some(index) = self.container_index(id) else {
             return;
         };
-        let place = self.addresses(context);
+        let addresses = self.addresses(context);
         let container = &mut self.containers[index];
         let Some(probe) = container.probes.iter_mut().find(|probe| probe.is_waiting_for(token))
         else {
@@ -310,7 +304,7 @@ impl PodWorker {
         let verdict = probe.finish_attempt(token, success);
         if !success {
             let http = &probe.settings.http;
-            let url = format!("http://{}:{}{}", place.pod_ip, http.port, http.path);
+            let url = format!("http://{}:{}{}", addresses.pod_ip, http.port, http.path);
             let output = match result {
                 Ok(code) => format!("HTTP probe failed with statuscode: {code}"),
                 Err(why) => format!("Get {url:?}: {why}"),
@@ -321,7 +315,7 @@ impl PodWorker {
         }
         let grace = probe.settings.grace;
         match verdict {
-            Some(false) if is_fatal_on_failure(purpose) => {
+            Some(false) if purpose != ProbeKind::Readiness => {
                 self.kill_after_failed_probe(index, id, purpose, grace, context)
             }
             Some(_) => self.sync_at = Some(context.now()),

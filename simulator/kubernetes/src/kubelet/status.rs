@@ -126,21 +126,16 @@ fn pod_phase(pod: &Value, view: &PodView) -> &'static str {
             (ReportedState::Waiting { .. }, None) => waiting += 1,
         }
     }
-    let all_well = stopped == succeeded;
+    let all_succeeded = stopped == succeeded;
     let policy = pod["spec"]["restartPolicy"].as_str().unwrap_or("Always");
     match policy {
         _ if waiting > 0 => "Pending",
         _ if running > 0 => "Running",
         _ if stopped == 0 => "Pending",
-        _ if view.terminal => {
-            if all_well {
-                "Succeeded"
-            } else {
-                "Failed"
-            }
-        }
+        _ if view.terminal && all_succeeded => "Succeeded",
+        _ if view.terminal => "Failed",
         "Always" => "Running",
-        _ if all_well => "Succeeded",
+        _ if all_succeeded => "Succeeded",
         "Never" => "Failed",
         _ => "Running",
     }
@@ -224,11 +219,7 @@ fn unmet_readiness_gates(pod: &Value) -> String {
 }
 
 fn container_statuses(containers: &[Value], views: &[ContainerView]) -> Vec<Value> {
-    containers
-        .iter()
-        .zip(views)
-        .map(|(container, view)| container_status(container, view))
-        .collect()
+    containers.iter().zip(views).map(|(spec, view)| container_status(spec, view)).collect()
 }
 
 /// Returns the pod's QoS class, derived from its containers' requests and limits unless already set.
@@ -261,11 +252,11 @@ fn qos_class(pod: &Value) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::container_status::{ContainerExit, TerminationCause},
-        *,
+    use super::*;
+    use crate::{
+        kubelet::container_status::{ContainerExit, TerminationCause},
+        runtime::ContainerId,
     };
-    use crate::runtime::ContainerId;
 
     fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()

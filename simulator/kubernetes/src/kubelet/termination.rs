@@ -17,18 +17,18 @@ const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
 /// The maximum number of lines taken from the container log.
 const MAX_LOG_LINES: usize = 80;
 
-/// Returns a container's termination message, which may be empty. `of` is the number of containers in the pod, and
+/// Returns a container's termination message, which may be empty. `containers` is the pod's container count, and
 /// `written` is the content of `/dev/termination-log`.
 pub(super) fn termination_message(
     container: &Value,
-    of: usize,
+    containers: usize,
     code: i32,
     written: String,
     log: impl FnOnce() -> Vec<String>,
 ) -> String {
     let message = if written.is_empty() {
-        let wanted = container["terminationMessagePolicy"] == "FallbackToLogsOnError";
-        if !wanted || code == 0 {
+        let uses_log = container["terminationMessagePolicy"] == "FallbackToLogsOnError";
+        if !uses_log || code == 0 {
             return String::new();
         }
         let lines = log();
@@ -41,19 +41,19 @@ pub(super) fn termination_message(
     } else {
         last_bytes(written, MAX_FILE_BYTES)
     };
-    first_bytes(message, MAX_POD_MESSAGE_BYTES / of.max(1))
+    first_bytes(message, MAX_POD_MESSAGE_BYTES / containers.max(1))
 }
 
-fn last_bytes(mut text: String, most: usize) -> String {
-    let mut from = text.len().saturating_sub(most);
+fn last_bytes(mut text: String, limit: usize) -> String {
+    let mut from = text.len().saturating_sub(limit);
     while !text.is_char_boundary(from) {
         from += 1;
     }
     text.split_off(from)
 }
 
-fn first_bytes(mut text: String, most: usize) -> String {
-    let mut end = text.len().min(most);
+fn first_bytes(mut text: String, limit: usize) -> String {
+    let mut end = text.len().min(limit);
     while !text.is_char_boundary(end) {
         end -= 1;
     }
@@ -69,13 +69,8 @@ mod tests {
 
     fn message_from_log(policy: &str, code: i32, log: &[&str]) -> String {
         let log = log.iter().map(|line| (*line).to_owned()).collect();
-        termination_message(
-            &json!({"terminationMessagePolicy": policy}),
-            1,
-            code,
-            String::new(),
-            || log,
-        )
+        let container = json!({"terminationMessagePolicy": policy});
+        termination_message(&container, 1, code, String::new(), || log)
     }
 
     #[test]
@@ -100,7 +95,8 @@ mod tests {
     fn file_tail_is_truncated_to_the_containers_share() {
         let (kept_of_many, end) = ("b".repeat(3072), "c".repeat(1024));
         let written = format!("{}{kept_of_many}{end}", "a".repeat(200));
-        let kept = |of| termination_message(&json!({}), of, 0, written.clone(), Vec::new);
+        let kept =
+            |containers| termination_message(&json!({}), containers, 0, written.clone(), Vec::new);
         assert_eq!(kept(1), format!("{kept_of_many}{end}"));
         assert_eq!(kept(4), kept_of_many);
     }

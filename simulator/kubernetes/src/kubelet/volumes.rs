@@ -38,13 +38,13 @@ type FileContents = BTreeMap<String, Vec<u8>>;
 pub fn resolve_volumes(
     api: &ApiServer,
     pod: &Value,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
 ) -> Result<BTreeMap<String, Volume>, MountError> {
     pod.items("/spec/volumes")
         .iter()
         .map(|volume| {
-            let name = volume.name_field();
-            resolve_volume(api, pod, volume, place)
+            let name = volume.text("/name");
+            resolve_volume(api, pod, volume, addresses)
                 .map(|content| (name.to_owned(), content))
                 .map_err(|why| MountError { volume: name.to_owned(), why })
         })
@@ -71,7 +71,7 @@ pub(super) fn container_mounts_with_env(
 ) -> Result<BTreeMap<String, Volume>, String> {
     let mut mounts = BTreeMap::new();
     for mount in container.items("/volumeMounts") {
-        let Some(volume) = volumes.get(mount.name_field()) else {
+        let Some(volume) = volumes.get(mount.text("/name")) else {
             continue;
         };
         let path = mount.text("/mountPath").trim_end_matches('/');
@@ -117,39 +117,28 @@ pub fn receives_updates(container: &Value, path: &str) -> bool {
     })
 }
 
-trait Named {
-    fn name_field(&self) -> &str;
-}
-
-impl Named for Value {
-    fn name_field(&self) -> &str {
-        self.text("/name")
-    }
-}
-
 fn resolve_volume(
     api: &ApiServer,
     pod: &Value,
     volume: &Value,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
 ) -> Result<Volume, String> {
-    let optional = |source: &Value| source["optional"].as_bool().unwrap_or(false);
     let source = |kind: &str| Some(&volume[kind]).filter(|source| source.is_object());
     if let Some(source) = source("configMap") {
         let name = source.text("/name");
         let found = api.get(&CONFIG_MAPS, pod.namespace(), name);
-        return config_volume(found.as_deref(), source, ("configmap", name), optional(source));
+        return config_volume(found.as_deref(), source, ("configmap", name));
     }
     if let Some(source) = source("secret") {
         let name = source.text("/secretName");
         let found = api.get(&SECRETS, pod.namespace(), name);
-        return config_volume(found.as_deref(), source, ("secret", name), optional(source));
+        return config_volume(found.as_deref(), source, ("secret", name));
     }
     if let Some(source) = source("projected") {
-        return projected_volume(api, pod, source, place);
+        return projected_volume(api, pod, source, addresses);
     }
     if let Some(source) = source("downwardAPI") {
-        return downward_api_files(pod, source, place).map(Volume::Files);
+        return downward_api_files(pod, source, addresses).map(Volume::Files);
     }
     if source("emptyDir").is_some() {
         return Ok(Volume::Scratch);
@@ -167,8 +156,8 @@ fn config_volume(
     object: Option<&Value>,
     source: &Value,
     (kind, name): (&str, &str),
-    optional: bool,
 ) -> Result<Volume, String> {
+    let optional = source["optional"] == true;
     let Some(object) = object else {
         if optional {
             return Ok(Volume::Files(FileContents::new()));
@@ -198,7 +187,7 @@ fn projected_volume(
     api: &ApiServer,
     pod: &Value,
     source: &Value,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
 ) -> Result<Volume, String> {
     let mut all = FileContents::new();
     for part in source.items("/sources") {
@@ -212,7 +201,7 @@ fn projected_volume(
         if part["secret"].is_object() {
             as_volume["secret"]["secretName"] = part["secret"]["name"].clone();
         }
-        match resolve_volume(api, pod, &as_volume, place)? {
+        match resolve_volume(api, pod, &as_volume, addresses)? {
             Volume::Files(files) => all.extend(files),
             _ => return Err("not modelled: this source of a projected volume".to_owned()),
         }
@@ -223,12 +212,12 @@ fn projected_volume(
 fn downward_api_files(
     pod: &Value,
     source: &Value,
-    place: &PodAddresses,
+    addresses: &PodAddresses,
 ) -> Result<FileContents, String> {
     let mut files = FileContents::new();
     for item in source.items("/items") {
         let path = item.text("/fieldRef/fieldPath");
-        let value = resolve_field_ref(pod, path, place).map_err(|error| error.to_string())?;
+        let value = resolve_field_ref(pod, path, addresses).map_err(|error| error.to_string())?;
         files.insert(item.text("/path").to_owned(), value.into_bytes());
     }
     Ok(files)

@@ -46,9 +46,9 @@ fn local_volume_is_lost_with_its_node_and_blocks_scheduling() {
     world.create(&PODS, user("solo", "data"));
     world.run_seconds(5);
     let pod = world.get(&PODS, "solo");
-    let said = pod.condition("PodScheduled").unwrap().text("/message");
+    let message = pod.condition("PodScheduled").unwrap().text("/message");
     assert_eq!(
-        said,
+        message,
         "0/3 nodes are available: 1 node(s) had untolerated taint(s), 2 node(s) didn't match PersistentVolume's node affinity. no new claims to deallocate, preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling."
     );
 }

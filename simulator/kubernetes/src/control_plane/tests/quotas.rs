@@ -8,6 +8,11 @@ use crate::{
     controllers::object::Meta,
 };
 
+fn require_large_claims(world: &mut World) {
+    let limits = json!([{"type": "PersistentVolumeClaim", "min": {"storage": "1Ti"}}]);
+    world.create(&LIMIT_RANGES, json!({"metadata": {"name": "large"}, "spec": {"limits": limits}}));
+}
+
 #[test]
 fn stateful_set_reports_exceeded_quota_and_resumes_when_it_is_raised() {
     let mut world = World::new();
@@ -22,20 +27,13 @@ fn stateful_set_reports_exceeded_quota_and_resumes_when_it_is_raised() {
         quota["spec"]["hard"]["pods"] = "2".into();
     });
     world.until("two ready pods", |world| world.ready_replicas("demo") == 2);
-    let used = |world: &World| {
-        let quota = world.get(&RESOURCE_QUOTAS, "small");
-        quota.text("/status/used/pods").to_owned()
-    };
-    assert_eq!(used(&world), "2");
+    assert_eq!(world.get(&RESOURCE_QUOTAS, "small").text("/status/used/pods"), "2");
 }
 
 #[test]
 fn stateful_set_reports_a_pvc_rejected_by_a_limit_range() {
     let mut world = World::new();
-    let range = json!({"metadata": {"name": "large"}, "spec": {"limits": [
-        {"type": "PersistentVolumeClaim", "min": {"storage": "1Ti"}},
-    ]}});
-    world.create(&LIMIT_RANGES, range);
+    require_large_claims(&mut world);
     world.create_set(1, |_| {});
     let why = "create Claim data-demo-0 for Pod demo-0 in StatefulSet demo failed error: persistentvolumeclaims \"data-demo-0\" is forbidden: minimum storage usage per PersistentVolumeClaim is 1Ti, but request is 1Gi";
     world.until("a FailedCreate event", |world| world.has_event("demo", "FailedCreate", why));
@@ -50,10 +48,7 @@ fn pvc_below_a_new_limit_range_can_still_be_deleted() {
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
     });
     world.create(&PERSISTENT_VOLUME_CLAIMS, claim);
-    let range = json!({"metadata": {"name": "large"}, "spec": {"limits": [
-        {"type": "PersistentVolumeClaim", "min": {"storage": "1Ti"}},
-    ]}});
-    world.create(&LIMIT_RANGES, range);
+    require_large_claims(&mut world);
     world.delete(&PERSISTENT_VOLUME_CLAIMS, "small");
     world.edit(&PERSISTENT_VOLUME_CLAIMS, "small", |claim| {
         claim["metadata"]["finalizers"] = json!([]);

@@ -11,42 +11,27 @@ use crate::controllers::{object::Meta, pods};
 /// Returns the `endpoints` of an EndpointSlice: every unfinished pod that has an IP, ready or not.
 pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let publish_all = service["spec"]["publishNotReadyAddresses"] == true;
-    let with_address = pods.iter().filter(|pod| !pods::is_finished(pod));
-    with_address
-        .filter_map(|pod| {
-            let serving = pods::is_ready(pod);
-            let terminating = pod.is_terminating();
-            let mut endpoint = json!({
-                "addresses": [pods::ip(pod)?],
-                "conditions": {
-                    "ready": publish_all || (serving && !terminating),
-                    "serving": serving, "terminating": terminating,
-                },
-                "targetRef": target_ref(pod),
-            });
-            if let Some(node) = pods::node_name(pod) {
-                endpoint["nodeName"] = node.into();
-            }
-            if let Some(hostname) = hostname(service, pod) {
-                endpoint["hostname"] = hostname.into();
-            }
-            Some(endpoint)
-        })
-        .collect()
+    let endpoints = pods.iter().filter(|pod| !pods::is_finished(pod)).filter_map(|pod| {
+        let (serving, terminating) = (pods::is_ready(pod), pod.is_terminating());
+        let ready = publish_all || (serving && !terminating);
+        let endpoint = json!({
+            "addresses": [pods::ip(pod)?],
+            "conditions": {"ready": ready, "serving": serving, "terminating": terminating},
+        });
+        Some(with_pod_fields(endpoint, service, pod))
+    });
+    endpoints.collect()
 }
 
 /// Returns the `ports` of an EndpointSlice, with target ports resolved.
 pub(super) fn slice_ports(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let first = pods.first().map(|pod| &**pod);
-    service
-        .items("/spec/ports")
-        .iter()
-        .filter_map(|port| {
-            let number = resolve_target_port(port, first)?;
-            let protocol = port["protocol"].as_str().unwrap_or("TCP");
-            Some(json!({"name": port.text("/name"), "port": number, "protocol": protocol}))
-        })
-        .collect()
+    let ports = service.items("/spec/ports").iter().filter_map(|port| {
+        let number = resolve_target_port(port, first)?;
+        let protocol = port["protocol"].as_str().unwrap_or("TCP");
+        Some(json!({"name": port.text("/name"), "port": number, "protocol": protocol}))
+    });
+    ports.collect()
 }
 
 /// Returns the `subsets` of a legacy Endpoints object: ready and unready addresses, and their ports.
@@ -60,13 +45,7 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
         if pod.is_terminating() && !publish_all {
             continue;
         }
-        let mut address = json!({"ip": ip, "targetRef": target_ref(pod)});
-        if let Some(node) = pods::node_name(pod) {
-            address["nodeName"] = node.into();
-        }
-        if let Some(hostname) = hostname(service, pod) {
-            address["hostname"] = hostname.into();
-        }
+        let address = with_pod_fields(json!({"ip": ip}), service, pod);
         let list = if publish_all || pods::is_ready(pod) { &mut ready } else { &mut unready };
         list.insert(ip.to_owned(), address);
     }
@@ -93,15 +72,18 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
     vec![subset]
 }
 
-fn target_ref(pod: &Value) -> Value {
-    json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()})
-}
-
-/// Returns the pod's DNS hostname, if its `subdomain` is the name of this Service.
-fn hostname<'a>(service: &Value, pod: &'a Value) -> Option<&'a str> {
+/// Adds the fields that identify the pod. It has a DNS hostname only if its `subdomain` is the name of this Service.
+fn with_pod_fields(mut endpoint: Value, service: &Value, pod: &Value) -> Value {
+    endpoint["targetRef"] =
+        json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()});
+    if let Some(node) = pods::node_name(pod) {
+        endpoint["nodeName"] = node.into();
+    }
     let hostname = pod.text("/spec/hostname");
-    let ours = pod.text("/spec/subdomain") == service.name();
-    (ours && !hostname.is_empty()).then_some(hostname)
+    if !hostname.is_empty() && pod.text("/spec/subdomain") == service.name() {
+        endpoint["hostname"] = hostname.into();
+    }
+    endpoint
 }
 
 fn resolve_target_port(port: &Value, pod: Option<&Value>) -> Option<u64> {

@@ -4,19 +4,21 @@
 //! Invariants: both objects describe the same pods, and they are written only if they change.
 
 mod build;
+mod table;
 
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+pub(crate) use self::table::ServiceTable;
 use super::{
-    client::ControllerClient,
+    client::{ApiResult, ControllerClient},
     object::{Key, Meta, controller_reference},
     queue::{Controller, Requeue},
     selector,
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange, Resource,
+    ApiServer, ObjectChange, Resource,
     resource::{ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES},
 };
 pub use crate::compat::controllers_endpoints::*;
@@ -50,32 +52,20 @@ impl Controller for EndpointsController {
             return Vec::new();
         }
         let states = [Some(object), change.previous.as_ref()];
-        api.list(&SERVICES, Some(object.namespace()))
-            .iter()
-            .filter(|service| {
-                let mut states = states.iter().flatten();
-                states.any(|pod| service_selects_pod(service, pod))
-            })
-            .map(|service| Key::from_object(service))
-            .collect()
+        let mut services = api.list(&SERVICES, Some(object.namespace()));
+        services.retain(|it| states.iter().flatten().any(|pod| service_selects_pod(it, pod)));
+        services.iter().map(|service| Key::from_object(service)).collect()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some(service) = cluster.get(&SERVICES, &key.namespace, &key.name) else {
             return delete_endpoints(cluster, key);
         };
         if service.is_terminating() || !has_selector(&service) {
             return Ok(Requeue::No);
         }
-        let pods: Vec<Arc<Value>> = cluster
-            .list(&PODS, Some(&key.namespace))
-            .into_iter()
-            .filter(|pod| service_selects_pod(&service, pod))
-            .collect();
+        let mut pods = cluster.list(&PODS, Some(&key.namespace));
+        pods.retain(|pod| service_selects_pod(&service, pod));
         sync_endpoint_slice(cluster, &service, &pods)?;
         sync_endpoints(cluster, &service, &pods)?;
         Ok(Requeue::No)
@@ -105,13 +95,11 @@ fn affects_endpoints(change: &ObjectChange) -> bool {
     seen(previous) != seen(&change.object)
 }
 
-fn delete_endpoints(cluster: &mut ControllerClient, key: &Key) -> Result<Requeue, ApiError> {
-    let left = cluster.get(&ENDPOINTS, &key.namespace, &key.name);
-    let ours = |left: &Value| {
-        left.label(ENDPOINTS_MANAGED_BY_LABEL.0) == Some(ENDPOINTS_MANAGED_BY_LABEL.1)
-    };
-    if let Some(left) = left.filter(|left| ours(left)) {
-        cluster.delete(&ENDPOINTS, &left)?;
+fn delete_endpoints(cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    let (label, manager) = ENDPOINTS_MANAGED_BY_LABEL;
+    let endpoints = cluster.get(&ENDPOINTS, &key.namespace, &key.name);
+    if let Some(endpoints) = endpoints.filter(|it| it.label(label) == Some(manager)) {
+        cluster.delete(&ENDPOINTS, &endpoints)?;
     }
     Ok(Requeue::No)
 }
@@ -132,25 +120,25 @@ fn sync_endpoint_slice(
     cluster: &mut ControllerClient,
     service: &Value,
     pods: &[Arc<Value>],
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let mut labels = endpoint_labels(service, SLICE_MANAGED_BY_LABEL);
     labels[SERVICE_NAME_LABEL] = service.name().into();
-    let wanted = json!({"labels": labels, "endpoints": build::slice_endpoints(service, pods), "ports": build::slice_ports(service, pods)});
-    let existing =
-        cluster.list(&ENDPOINT_SLICES, Some(service.namespace())).into_iter().filter(|slice| {
-            slice.label(SERVICE_NAME_LABEL) == Some(service.name())
-                && slice.label(SLICE_MANAGED_BY_LABEL.0) == Some(SLICE_MANAGED_BY_LABEL.1)
-                && !slice.is_terminating()
-        });
-    let mut existing: Vec<Arc<Value>> = existing.collect();
+    let endpoints = build::slice_endpoints(service, pods);
+    let ports = build::slice_ports(service, pods);
+    let mut existing = cluster.list(&ENDPOINT_SLICES, Some(service.namespace()));
+    existing.retain(|slice| {
+        slice.label(SERVICE_NAME_LABEL) == Some(service.name())
+            && slice.label(SLICE_MANAGED_BY_LABEL.0) == Some(SLICE_MANAGED_BY_LABEL.1)
+            && !slice.is_terminating()
+    });
     if existing.is_empty() {
         let slice = json!({
             "metadata": {
                 "generateName": format!("{}-", service.name()), "namespace": service.namespace(),
-                "labels": wanted["labels"],
+                "labels": labels,
                 "ownerReferences": [controller_reference("v1", "Service", service)],
             },
-            "addressType": "IPv4", "endpoints": wanted["endpoints"], "ports": wanted["ports"],
+            "addressType": "IPv4", "endpoints": endpoints, "ports": ports,
         });
         return cluster.create(&ENDPOINT_SLICES, slice).map(drop);
     }
@@ -159,9 +147,9 @@ fn sync_endpoint_slice(
         cluster.delete(&ENDPOINT_SLICES, &surplus)?;
     }
     let mut updated = (*first).clone();
-    updated["metadata"]["labels"] = wanted["labels"].clone();
-    updated["endpoints"] = wanted["endpoints"].clone();
-    updated["ports"] = wanted["ports"].clone();
+    updated["metadata"]["labels"] = labels;
+    updated["endpoints"] = endpoints.into();
+    updated["ports"] = ports.into();
     update_if_changed(cluster, &ENDPOINT_SLICES, &first, updated)
 }
 
@@ -169,7 +157,7 @@ fn sync_endpoints(
     cluster: &mut ControllerClient,
     service: &Value,
     pods: &[Arc<Value>],
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let labels = endpoint_labels(service, ENDPOINTS_MANAGED_BY_LABEL);
     let subsets = build::endpoint_subsets(service, pods);
     let Some(existing) = cluster.get(&ENDPOINTS, service.namespace(), service.name()) else {
@@ -200,7 +188,7 @@ fn update_if_changed(
     resource: &Resource,
     before: &Value,
     after: Value,
-) -> Result<(), ApiError> {
+) -> ApiResult {
     if *before == after {
         return Ok(());
     }

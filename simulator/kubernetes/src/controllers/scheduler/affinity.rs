@@ -57,18 +57,18 @@ pub(super) fn anti_affinity_conflicts<'a>(
 }
 
 /// Whether `node` is outside every topology domain that the anti-affinity terms exclude.
-pub(super) fn satisfies_anti_affinity(node: &Value, repelled: &[(&Value, &Value)]) -> bool {
-    !repelled.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
+pub(super) fn satisfies_anti_affinity(node: &Value, conflicts: &[(&Value, &Value)]) -> bool {
+    !conflicts.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }
 
 /// Whether `node` satisfies the pod's required pod affinity.
 pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PlacedPod]) -> bool {
     required_terms(pod, "podAffinity").iter().all(|term| {
-        let mut meant_pods =
+        let mut selected =
             placed.iter().filter(|near| term_selects_pod(term, pod, &near.pod)).peekable();
         // If no pod matches yet and the pod matches its own term, any node is allowed.
-        let first = meant_pods.peek().is_none() && term_selects_pod(term, pod, pod);
-        first || meant_pods.any(|near| in_same_topology_domain(term, node, &near.node))
+        let first = selected.peek().is_none() && term_selects_pod(term, pod, pod);
+        first || selected.any(|near| in_same_topology_domain(term, node, &near.node))
     })
 }
 

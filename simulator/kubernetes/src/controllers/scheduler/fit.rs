@@ -54,7 +54,7 @@ impl fmt::Display for FilterFailure {
 pub(super) struct ScheduledPods<'a> {
     pub(super) placed: &'a [PlacedPod],
     by_node: BTreeMap<&'a str, Vec<&'a PlacedPod>>,
-    repelled: Vec<(&'a Value, &'a Value)>,
+    conflicts: Vec<(&'a Value, &'a Value)>,
 }
 
 impl<'a> ScheduledPods<'a> {
@@ -63,7 +63,7 @@ impl<'a> ScheduledPods<'a> {
         for near in placed {
             by_node.entry(near.node.name()).or_default().push(near);
         }
-        Self { placed, by_node, repelled: affinity::anti_affinity_conflicts(pod, placed) }
+        Self { placed, by_node, conflicts: affinity::anti_affinity_conflicts(pod, placed) }
     }
 
     pub(super) fn on_node(&self, node: &Value) -> &[&'a PlacedPod] {
@@ -135,8 +135,8 @@ pub(super) fn run_filters(
     if !affinity::matches_node_affinity(pod, node) {
         return Some(FilterFailure::NodeAffinity);
     }
-    if let Some(refusal) = check_resources(pod, node, near.on_node(node)) {
-        return Some(refusal);
+    if let Some(failure) = check_resources(pod, node, near.on_node(node)) {
+        return Some(failure);
     }
     if !can_reach_volumes(cluster, node, claims) {
         return Some(FilterFailure::VolumeAffinity);
@@ -147,7 +147,7 @@ pub(super) fn run_filters(
     if !affinity::satisfies_pod_affinity(pod, node, near.placed) {
         return Some(FilterFailure::PodAffinity);
     }
-    (!affinity::satisfies_anti_affinity(node, &near.repelled))
+    (!affinity::satisfies_anti_affinity(node, &near.conflicts))
         .then_some(FilterFailure::PodAntiAffinity)
 }
 
@@ -172,23 +172,23 @@ fn can_provision_volumes(node: &Value, claims: &PodClaims) -> bool {
 
 fn check_resources(pod: &Value, node: &Value, here: &[&PlacedPod]) -> Option<FilterFailure> {
     let allocatable = &node["status"]["allocatable"];
-    let most = allocatable.text("/pods").parse().unwrap_or(110);
-    if here.len() >= most {
+    let max_pods = allocatable.text("/pods").parse().unwrap_or(110);
+    if here.len() >= max_pods {
         return Some(FilterFailure::TooManyPods);
     }
     ["cpu", "memory"].into_iter().find_map(|what| {
-        let wanted = total_request(pod, what);
+        let requested = total_request(pod, what);
         let used: i128 = here.iter().map(|near| total_request(&near.pod, what)).sum();
-        let there = quantity::parse_nanos(allocatable[what].as_str()?)?;
-        (wanted > 0 && used + wanted > there).then_some(FilterFailure::Insufficient(what))
+        let capacity = quantity::parse_nanos(allocatable[what].as_str()?)?;
+        (requested > 0 && used + requested > capacity).then_some(FilterFailure::Insufficient(what))
     })
 }
 
 fn total_request(pod: &Value, what: &str) -> i128 {
     let amount = |container: &Value| {
         let resources = &container["resources"];
-        let asked = [&resources["requests"][what], &resources["limits"][what]];
-        let text = asked.into_iter().find_map(Value::as_str)?;
+        let amounts = [&resources["requests"][what], &resources["limits"][what]];
+        let text = amounts.into_iter().find_map(Value::as_str)?;
         quantity::parse_nanos(text)
     };
     pod.items("/spec/containers").iter().filter_map(amount).sum()

@@ -17,13 +17,13 @@ use self::{
     fit::{FilterFailure, ScheduledPods},
 };
 use super::{
-    client::ControllerClient,
-    object::{Key, Meta, set_condition},
+    client::{ApiResult, ControllerClient},
+    object::{Key, Meta, with_conditions},
     pods,
     queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, ObjectChange,
+    ApiServer, ObjectChange,
     resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES},
 };
 
@@ -35,7 +35,7 @@ const MAX_BACKOFF_SECONDS: i64 = 10;
 /// The simulated `kube-scheduler`. It counts each pod's failed attempts for backoff.
 #[derive(Debug, Default)]
 pub struct Scheduler {
-    misfits: BTreeMap<String, (Timestamp, u32)>,
+    backoffs: BTreeMap<String, (Timestamp, u32)>,
 }
 
 impl Controller for Scheduler {
@@ -49,28 +49,24 @@ impl Controller for Scheduler {
             let waits = pods::node_name(object).is_none() && !change.deleted;
             if waits {
                 // Ignore status-only updates, such as the scheduler's own `PodScheduled` condition.
-                let noted = change.previous.as_ref().is_some_and(|previous| {
+                let is_status_only = change.previous.as_ref().is_some_and(|previous| {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
                 });
-                return if noted { Vec::new() } else { vec![Key::from_object(object)] };
+                return if is_status_only { Vec::new() } else { vec![Key::from_object(object)] };
             }
-            self.misfits.remove(object.uid());
+            self.backoffs.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);
             return if leaves { unscheduled_pods(api) } else { Vec::new() };
         }
-        let matters = [&NODES, &PERSISTENT_VOLUME_CLAIMS, &PERSISTENT_VOLUMES, &STORAGE_CLASSES];
-        if matters.iter().any(|resource| change.is_for_resource(resource)) {
+        let relevant = [&NODES, &PERSISTENT_VOLUME_CLAIMS, &PERSISTENT_VOLUMES, &STORAGE_CLASSES];
+        if relevant.iter().any(|resource| change.is_for_resource(resource)) {
             return unscheduled_pods(api);
         }
         Vec::new()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some(pod) = cluster.get(&PODS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
@@ -80,7 +76,7 @@ impl Controller for Scheduler {
         if done || scheduler != "default-scheduler" {
             return Ok(Requeue::No);
         }
-        if let Some(&(last, times)) = self.misfits.get(pod.uid()) {
+        if let Some(&(last, times)) = self.backoffs.get(pod.uid()) {
             let pause = (1_i64 << times.saturating_sub(1).min(4)).min(MAX_BACKOFF_SECONDS);
             let earliest = last + SignedDuration::from_secs(pause);
             if earliest > cluster.now() {
@@ -89,10 +85,11 @@ impl Controller for Scheduler {
         }
         match choose_node(cluster, &pod) {
             Ok(choice) => bind_or_provision(cluster, &pod, &choice),
-            Err(refusal) => {
-                let misfit = self.misfits.entry(pod.uid().to_owned()).or_insert((cluster.now(), 0));
-                *misfit = (cluster.now(), misfit.1 + 1);
-                mark_unschedulable(cluster, &pod, &refusal)?;
+            Err(failure) => {
+                let backoff =
+                    self.backoffs.entry(pod.uid().to_owned()).or_insert((cluster.now(), 0));
+                *backoff = (cluster.now(), backoff.1 + 1);
+                mark_unschedulable(cluster, &pod, &failure)?;
                 Ok(Requeue::No)
             }
         }
@@ -126,39 +123,39 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
     let claims = fit::lookup_claims(cluster, pod).map_err(|why| refused(&why))?;
     let placed = placed_pods(cluster, &nodes, pod);
     let near = ScheduledPods::new(pod, &placed);
-    let mut refusals: BTreeMap<FilterFailure, usize> = BTreeMap::new();
+    let mut failures: BTreeMap<FilterFailure, usize> = BTreeMap::new();
     let mut best: Option<(i64, usize, usize, &str)> = None;
     for node in &nodes {
-        if let Some(refusal) = fit::run_filters(cluster, pod, node, &claims, &near) {
-            *refusals.entry(refusal).or_insert(0) += 1;
+        if let Some(failure) = fit::run_filters(cluster, pod, node, &claims, &near) {
+            *failures.entry(failure).or_insert(0) += 1;
             continue;
         }
         let here = near.on_node(node);
         let owner = pod.controller_uid();
         let is_sibling = |near: &&&PlacedPod| owner.is_some() && near.pod.controller_uid() == owner;
         let siblings = here.iter().filter(is_sibling);
-        let dislike = -affinity::affinity_score(pod, node, &placed);
-        let rank = (dislike, siblings.count(), here.len(), node.name());
+        let penalty = -affinity::affinity_score(pod, node, &placed);
+        let rank = (penalty, siblings.count(), here.len(), node.name());
         if best.is_none_or(|best| rank < best) {
             best = Some(rank);
         }
     }
     let Some((.., node)) = best else {
         let mut reasons: Vec<String> =
-            refusals.iter().map(|(refusal, count)| format!("{count} {refusal}")).collect();
+            failures.iter().map(|(failure, count)| format!("{count} {failure}")).collect();
         reasons.sort();
         return Err(refused(&reasons.join(", ")));
     };
     Ok(NodeChoice { node: node.to_owned(), unbound: claims.unbound })
 }
 
-/// Returns the unfinished pods, except `but`, that are bound to a node or waiting for volumes on one.
-fn placed_pods(cluster: &ControllerClient, nodes: &[Arc<Value>], but: &Value) -> Vec<PlacedPod> {
+/// Returns the unfinished pods, other than `except`, that are bound to a node or waiting for volumes on one.
+fn placed_pods(cluster: &ControllerClient, nodes: &[Arc<Value>], except: &Value) -> Vec<PlacedPod> {
     let by_name: BTreeMap<&str, &Arc<Value>> =
         nodes.iter().map(|node| (node.name(), node)).collect();
     let all = cluster.list(&PODS, None);
     all.into_iter()
-        .filter(|pod| !pods::is_finished(pod) && pod.uid() != but.uid())
+        .filter(|pod| !pods::is_finished(pod) && pod.uid() != except.uid())
         .filter_map(|pod| {
             let awaited = || provisioning_node(cluster, &pod);
             let node = pods::node_name(&pod).map(str::to_owned).or_else(awaited)?;
@@ -182,7 +179,7 @@ fn bind_or_provision(
     cluster: &mut ControllerClient,
     pod: &Value,
     choice: &NodeChoice,
-) -> Result<Requeue, ApiError> {
+) -> ApiResult<Requeue> {
     if choice.unbound.is_empty() {
         bind_pod(cluster, pod, &choice.node)?;
         return Ok(Requeue::No);
@@ -198,31 +195,20 @@ fn bind_or_provision(
     Ok(Requeue::No)
 }
 
-fn bind_pod(cluster: &mut ControllerClient, pod: &Value, node: &str) -> Result<(), ApiError> {
-    let mut bound = pod.clone();
-    bound["spec"]["nodeName"] = node.into();
-    let mut conditions = bound.items("/status/conditions").to_vec();
+fn bind_pod(cluster: &mut ControllerClient, pod: &Value, node: &str) -> ApiResult {
     let condition = json!({"type": "PodScheduled", "status": "True"});
-    set_condition(&mut conditions, condition, cluster.now());
-    bound["status"]["conditions"] = conditions.into();
+    let mut bound = with_conditions(pod, [condition], cluster.now());
+    bound["spec"]["nodeName"] = node.into();
     let bound = cluster.update_subresource(&PODS, "binding", bound)?;
     let message = format!("Successfully assigned {}/{} to {node}", pod.namespace(), pod.name());
     cluster.record_event(&bound, "Scheduled", &message);
     Ok(())
 }
 
-fn mark_unschedulable(
-    cluster: &mut ControllerClient,
-    pod: &Value,
-    why: &str,
-) -> Result<(), ApiError> {
+fn mark_unschedulable(cluster: &mut ControllerClient, pod: &Value, why: &str) -> ApiResult {
     cluster.record_warning(pod, "FailedScheduling", why);
-    let mut refused = pod.clone();
-    let mut conditions = refused.items("/status/conditions").to_vec();
     let condition = json!({
         "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": why,
     });
-    set_condition(&mut conditions, condition, cluster.now());
-    refused["status"]["conditions"] = conditions.into();
-    cluster.update_status(&PODS, refused).map(drop)
+    cluster.update_status(&PODS, with_conditions(pod, [condition], cluster.now())).map(drop)
 }

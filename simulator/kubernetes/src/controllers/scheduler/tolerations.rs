@@ -26,14 +26,12 @@ pub enum Tolerated {
 /// Returns how long the pod tolerates a taint with effect `NoExecute`.
 #[must_use]
 pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
-    let matching: Vec<&Value> = pod
-        .items("/spec/tolerations")
-        .iter()
-        .filter(|toleration| tolerates(toleration, taint))
-        .collect();
+    let tolerations = pod.items("/spec/tolerations").iter();
+    let matching: Vec<&Value> = tolerations.filter(|it| tolerates(it, taint)).collect();
     if matching.is_empty() {
-        let silent = taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
-        return if silent {
+        let node_failed =
+            taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
+        return if node_failed {
             Tolerated::Seconds(DEFAULT_TOLERATION_SECONDS)
         } else {
             Tolerated::Never

@@ -53,14 +53,14 @@ pub(super) fn corrected_owners(
     let owners = claim.owners();
     let owned_by = |uid: &str| !uid.is_empty() && owners.iter().any(|owner| owner.uid == uid);
     let (by_set, by_pod) = (owned_by(set.uid()), owned_by(pod_uid));
-    let stranger = !retention.always_retains()
+    let has_other_controller = !retention.always_retains()
         && owners.iter().any(|owner| owner.controller && !is_set_or_pod(owner, set, pod_name));
     let (want_set, want_pod) =
-        if stranger { (false, false) } else { desired_owners(retention, in_range) };
+        if has_other_controller { (false, false) } else { desired_owners(retention, in_range) };
     let weak = owners
         .iter()
         .any(|owner| [set.uid(), pod_uid].contains(&owner.uid.as_str()) && !owner.controller);
-    if (by_set, by_pod) == (want_set, want_pod) && (stranger || !weak) {
+    if (by_set, by_pod) == (want_set, want_pod) && (has_other_controller || !weak) {
         return None;
     }
     let mut references: Vec<Value> = claim
@@ -98,11 +98,8 @@ fn refers_to(owner: &Owner, kind: (&str, &str), name: &str) -> bool {
 }
 
 fn has_stale_owner(claim: &Value, kind: (&str, &str), name: &str, uid: &str) -> bool {
-    claim
-        .owners()
-        .iter()
-        .find(|owner| refers_to(owner, kind, name))
-        .is_some_and(|owner| owner.uid != uid)
+    let owner = claim.owners().into_iter().find(|owner| refers_to(owner, kind, name));
+    owner.is_some_and(|owner| owner.uid != uid)
 }
 
 #[cfg(test)]
@@ -132,7 +129,7 @@ mod tests {
     #[test]
     fn retention_policy_determines_claim_owners() {
         let fresh = claim(json!([]));
-        for (deleted, scaled, in_range, wanted) in [
+        for (deleted, scaled, in_range, expected) in [
             ("Retain", "Retain", true, None),
             ("Retain", "Retain", false, None),
             ("Delete", "Retain", true, Some("set-uid")),
@@ -143,7 +140,7 @@ mod tests {
             ("Delete", "Delete", false, Some("pod-uid")),
         ] {
             let found = corrected_owner_uids(&set(deleted, scaled), &fresh, in_range);
-            assert_eq!(found, wanted.map(|uid| vec![uid.to_owned()]), "{deleted} {scaled}");
+            assert_eq!(found, expected.map(|uid| vec![uid.to_owned()]), "{deleted} {scaled}");
         }
     }
 

@@ -114,8 +114,8 @@ fn claim_volumes(set: &Value, ordinal: i64) -> Vec<Value> {
 fn set_storage(set: &Value, pod: &mut Value, ordinal: i64) {
     let mut volumes = claim_volumes(set, ordinal);
     let taken: Vec<Value> = volumes.iter().map(|volume| volume["name"].clone()).collect();
-    let others = pod.items("/spec/volumes").iter();
-    volumes.extend(others.filter(|volume| !taken.contains(&volume["name"])).cloned());
+    let existing = pod.items("/spec/volumes").iter();
+    volumes.extend(existing.filter(|volume| !taken.contains(&volume["name"])).cloned());
     let spec: &mut Map<String, Value> = ensure_object_at(pod, &["spec"]);
     if volumes.is_empty() {
         spec.remove("volumes");
@@ -125,11 +125,11 @@ fn set_storage(set: &Value, pod: &mut Value, ordinal: i64) {
 }
 
 fn storage_matches(set: &Value, pod: &Value, ordinal: i64) -> bool {
-    claim_volumes(set, ordinal).iter().all(|wanted| {
+    claim_volumes(set, ordinal).iter().all(|expected| {
         pod.items("/spec/volumes").iter().any(|volume| {
-            volume["name"] == wanted["name"]
+            volume["name"] == expected["name"]
                 && volume["persistentVolumeClaim"]["claimName"]
-                    == wanted["persistentVolumeClaim"]["claimName"]
+                    == expected["persistentVolumeClaim"]["claimName"]
         })
     })
 }

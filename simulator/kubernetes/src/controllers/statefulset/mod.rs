@@ -10,11 +10,11 @@ mod status;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use self::plan::{StatefulSetPods, StatefulSetSpec, Step};
-use super::client::ControllerClient;
+use super::client::{ApiResult, ControllerClient};
 use crate::{
     api::{
         ApiError, ApiServer, ObjectChange,
@@ -22,6 +22,7 @@ use crate::{
     },
     controllers::{
         object::{Key, Meta},
+        pods::is_available,
         queue::{Controller, Requeue},
         selector,
     },
@@ -58,11 +59,7 @@ impl Controller for StatefulSets {
         keys
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let Some(set) = cluster.get(&STATEFUL_SETS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
@@ -81,7 +78,7 @@ fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<Key> {
 }
 
 /// Returns the set's pods, after adopting matching orphans and releasing pods that no longer match.
-fn claim_pods(cluster: &mut ControllerClient, set: &Value) -> Result<Vec<Arc<Value>>, ApiError> {
+fn claim_pods(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<Value>>> {
     let mut own = Vec::new();
     for pod in cluster.list(&PODS, Some(set.namespace())) {
         let owner = pod.controller_uid();
@@ -105,59 +102,51 @@ fn claim_pods(cluster: &mut ControllerClient, set: &Value) -> Result<Vec<Arc<Val
     Ok(own)
 }
 
+/// The inputs of one reconcile of a StatefulSet.
+struct SetState<'a> {
+    set: &'a Value,
+    spec: StatefulSetSpec,
+    revisions: revisions::RevisionHistory,
+    pods: StatefulSetPods,
+}
+
 fn sync_stateful_set(
     cluster: &mut ControllerClient,
-    set: &Arc<Value>,
+    set: &Value,
     pods: &[Arc<Value>],
-) -> Result<Requeue, ApiError> {
+) -> ApiResult<Requeue> {
     let revisions = revisions::resolve(cluster, set)?;
-    let wanted = StatefulSetSpec::from_set(set);
-    let sorted = StatefulSetPods::classify(set.name(), &wanted, pods);
-    let stale = stale_ordinals(cluster, set, &wanted, &sorted);
-    let update = revisions.update.name().to_owned();
-    let steps = plan::plan(&wanted, &sorted, &update, &stale, cluster.now());
+    let spec = StatefulSetSpec::from_set(set);
+    let sorted = StatefulSetPods::classify(set.name(), &spec, pods);
+    let state = SetState { set, spec, revisions, pods: sorted };
+    let stale = stale_ordinals(cluster, &state);
+    let update = state.revisions.update.name();
+    let steps = plan::plan(&state.spec, &state.pods, update, &stale, cluster.now());
 
-    let mut outcome = Ok(());
-    for step in &steps {
-        outcome = execute_step(cluster, set, &wanted, &revisions, &sorted, step);
-        if outcome.is_err() {
-            break;
-        }
-    }
+    let outcome = steps.iter().try_for_each(|step| execute_step(cluster, &state, step));
     let replaced = outcome.is_ok() && steps.iter().any(|step| matches!(step, Step::Replace(_)));
-    update_status(cluster, set, &wanted, &revisions, &sorted, replaced)?;
+    update_status(cluster, &state, replaced)?;
     let used: BTreeSet<&str> = pods.iter().map(|pod| identity::pod_revision(pod)).collect();
-    outcome.and(revisions::truncate_history(cluster, set, &revisions, &used))?;
-    Ok(next_requeue(cluster, &wanted, pods))
+    outcome.and(revisions::truncate_history(cluster, set, &state.revisions, &used))?;
+    Ok(next_requeue(&state.spec, pods, cluster.now()))
 }
 
 /// Requeues the set after `minReadySeconds`, if that is set and not all replicas are available.
-fn next_requeue(
-    cluster: &ControllerClient,
-    wanted: &StatefulSetSpec,
-    pods: &[Arc<Value>],
-) -> Requeue {
-    use crate::controllers::pods::is_available;
-    let now = cluster.now();
-    let available = pods.iter().filter(|pod| is_available(pod, wanted.min_ready, now)).count();
-    if wanted.min_ready > 0 && i64::try_from(available) != Ok(wanted.replicas) {
-        Requeue::At(now + SignedDuration::from_secs(wanted.min_ready))
+fn next_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
+    let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
+    if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {
+        Requeue::At(now + SignedDuration::from_secs(spec.min_ready))
     } else {
         Requeue::No
     }
 }
 
-fn stale_ordinals(
-    cluster: &ControllerClient,
-    set: &Value,
-    wanted: &StatefulSetSpec,
-    pods: &StatefulSetPods,
-) -> BTreeSet<i64> {
+fn stale_ordinals(cluster: &ControllerClient, state: &SetState) -> BTreeSet<i64> {
+    let SetState { set, spec, pods, .. } = state;
     if !claims::RetentionPolicy::from_set(set).delete_when_scaled {
         return BTreeSet::new();
     }
-    wanted
-        .ordinals()
+    spec.ordinals()
         .filter(|ordinal| !pods.replicas.contains_key(ordinal))
         .filter(|ordinal| {
             let name = identity::pod_name(set, *ordinal);
@@ -176,16 +165,10 @@ fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec
         .collect()
 }
 
-fn execute_step(
-    cluster: &mut ControllerClient,
-    set: &Value,
-    wanted: &StatefulSetSpec,
-    revisions: &revisions::RevisionHistory,
-    pods: &StatefulSetPods,
-    step: &Step,
-) -> Result<(), ApiError> {
+fn execute_step(cluster: &mut ControllerClient, state: &SetState, step: &Step) -> ApiResult {
+    let SetState { set, pods, .. } = state;
     match step {
-        Step::Create(ordinal) => create_pod(cluster, set, wanted, revisions, *ordinal),
+        Step::Create(ordinal) => create_pod(cluster, state, *ordinal),
         Step::EnsureClaims(ordinal) => ensure_claims(cluster, set, *ordinal),
         Step::Delete(name) => delete_pod(cluster, set, name),
         Step::Replace(name) => match delete_pod(cluster, set, name) {
@@ -196,7 +179,7 @@ fn execute_step(
             let condemned = || pods.condemned.iter().find(|(found, _)| found == ordinal);
             let pod = pods.replicas.get(ordinal).or_else(|| condemned().map(|(_, pod)| pod));
             let Some(pod) = pod else { return Ok(()) };
-            apply_claim_retention(cluster, set, wanted, *ordinal, pod.uid())?;
+            apply_claim_retention(cluster, state, *ordinal, pod.uid())?;
             if matches!(step, Step::Repair(_)) && !identity::identity_matches(set, pod, *ordinal) {
                 return repair_pod(cluster, set, pod, *ordinal);
             }
@@ -205,18 +188,13 @@ fn execute_step(
     }
 }
 
-fn create_pod(
-    cluster: &mut ControllerClient,
-    set: &Value,
-    wanted: &StatefulSetSpec,
-    revisions: &revisions::RevisionHistory,
-    ordinal: i64,
-) -> Result<(), ApiError> {
-    let current = match wanted.partition {
-        Some(partition) => ordinal < wanted.start + partition,
-        None if wanted.rolling => {
+fn create_pod(cluster: &mut ControllerClient, state: &SetState, ordinal: i64) -> ApiResult {
+    let SetState { set, spec, revisions, .. } = state;
+    let current = match spec.partition {
+        Some(partition) => ordinal < spec.start + partition,
+        None if spec.rolling => {
             let current = set["status"]["currentReplicas"].as_i64().unwrap_or(0);
-            ordinal < wanted.start + current
+            ordinal < spec.start + current
         }
         None => false,
     };
@@ -226,40 +204,31 @@ fn create_pod(
     let name = pod.name().to_owned();
     let result = ensure_claims(cluster, set, ordinal)
         .and_then(|()| cluster.create(&PODS, pod))
-        .and_then(|_| apply_claim_retention(cluster, set, wanted, ordinal, ""));
+        .and_then(|_| apply_claim_retention(cluster, state, ordinal, ""));
     if !matches!(&result, Err(error) if error.reason == "AlreadyExists") {
         record_pod_event(cluster, set, "create", &name, &result);
     }
     result
 }
 
-fn delete_pod(cluster: &mut ControllerClient, set: &Value, name: &str) -> Result<(), ApiError> {
-    let result = cluster.delete_named(&PODS, set.namespace(), name).map(|_| ());
+fn delete_pod(cluster: &mut ControllerClient, set: &Value, name: &str) -> ApiResult {
+    let result = cluster.delete_named(&PODS, set.namespace(), name).map(drop);
     record_pod_event(cluster, set, "delete", name, &result);
     result
 }
 
-fn repair_pod(
-    cluster: &mut ControllerClient,
-    set: &Value,
-    pod: &Value,
-    ordinal: i64,
-) -> Result<(), ApiError> {
+fn repair_pod(cluster: &mut ControllerClient, set: &Value, pod: &Value, ordinal: i64) -> ApiResult {
     let mut repaired = pod.clone();
     identity::repair_identity(set, &mut repaired, ordinal);
     let result = ensure_claims(cluster, set, ordinal)
         .and_then(|()| cluster.update(&PODS, repaired))
-        .map(|_| ());
+        .map(drop);
     record_pod_event(cluster, set, "update", pod.name(), &result);
     result
 }
 
 /// Creates the missing PVCs of an ordinal. Fails if one is terminating, so that the set is retried.
-fn ensure_claims(
-    cluster: &mut ControllerClient,
-    set: &Value,
-    ordinal: i64,
-) -> Result<(), ApiError> {
+fn ensure_claims(cluster: &mut ControllerClient, set: &Value, ordinal: i64) -> ApiResult {
     let mut failures = Vec::new();
     for claim in identity::build_claims(set, ordinal) {
         let name = claim.name().to_owned();
@@ -269,7 +238,7 @@ fn ensure_claims(
             }
             Some(_) => {}
             None => {
-                let result = cluster.create(&PERSISTENT_VOLUME_CLAIMS, claim).map(|_| ());
+                let result = cluster.create(&PERSISTENT_VOLUME_CLAIMS, claim).map(drop);
                 let pod = identity::pod_name(set, ordinal);
                 record_claim_event(cluster, set, &name, &pod, &result);
                 if let Err(error) = result {
@@ -287,14 +256,14 @@ fn ensure_claims(
 
 fn apply_claim_retention(
     cluster: &mut ControllerClient,
-    set: &Value,
-    wanted: &StatefulSetSpec,
+    state: &SetState,
     ordinal: i64,
     pod_uid: &str,
-) -> Result<(), ApiError> {
+) -> ApiResult {
+    let SetState { set, spec, .. } = state;
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
-        let in_range = wanted.contains_ordinal(ordinal);
+        let in_range = spec.contains_ordinal(ordinal);
         if let Some(owners) = claims::corrected_owners(&claim, set, &name, pod_uid, in_range) {
             let mut claim = (*claim).clone();
             claim["metadata"]["ownerReferences"] = owners.into();
@@ -304,14 +273,8 @@ fn apply_claim_retention(
     Ok(())
 }
 
-fn update_status(
-    cluster: &mut ControllerClient,
-    set: &Arc<Value>,
-    wanted: &StatefulSetSpec,
-    revisions: &revisions::RevisionHistory,
-    pods: &StatefulSetPods,
-    replaced: bool,
-) -> Result<(), ApiError> {
+fn update_status(cluster: &mut ControllerClient, state: &SetState, replaced: bool) -> ApiResult {
+    let SetState { set, spec, revisions, pods } = state;
     let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
     let names = status::StatusRevisions {
         current: revisions.current.name(),
@@ -320,13 +283,13 @@ fn update_status(
     };
     let now = cluster.now();
     let status =
-        status::compute_status(set, wanted, &names, counted.map(|pod| &**pod), replaced, now);
+        status::compute_status(set, spec, &names, counted.map(|pod| &**pod), replaced, now);
     if !status::needs_update(&set["status"], &status) {
         return Ok(());
     }
     let mut updated = (**set).clone();
     updated["status"] = status;
-    cluster.update_status(&STATEFUL_SETS, updated).map(|_| ())
+    cluster.update_status(&STATEFUL_SETS, updated).map(drop)
 }
 
 fn record_pod_event(
@@ -334,7 +297,7 @@ fn record_pod_event(
     set: &Value,
     verb: &str,
     pod: &str,
-    result: &Result<(), ApiError>,
+    result: &ApiResult,
 ) {
     let title = match verb {
         "create" => "Create",
@@ -344,11 +307,8 @@ fn record_pod_event(
     let about = format!("{verb} Pod {pod} in StatefulSet {}", set.name());
     match result {
         Ok(()) => {
-            cluster.record_event(
-                set,
-                &format!("Successful{title}"),
-                &format!("{about} successful"),
-            );
+            let message = format!("{about} successful");
+            cluster.record_event(set, &format!("Successful{title}"), &message);
         }
         Err(error) => {
             let message = format!("{about} failed error: {error}");
@@ -362,9 +322,9 @@ fn record_claim_event(
     set: &Value,
     claim: &str,
     pod: &str,
-    result: &Result<(), ApiError>,
+    result: &ApiResult,
 ) {
-    let set_name = set.name().to_owned();
+    let set_name = set.name();
     match result {
         Ok(()) => {
             let message =

@@ -4,7 +4,12 @@
 //! Invariants: the plan depends only on the set, its pods and the time. Scaling precedes updating. A terminating set
 //! gets an empty plan.
 
-use std::{cmp::Reverse, collections::BTreeMap, collections::BTreeSet, ops::Range, sync::Arc};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -79,12 +84,12 @@ pub(super) struct StatefulSetPods {
 }
 
 impl StatefulSetPods {
-    pub(super) fn classify(set: &str, wanted: &StatefulSetSpec, pods: &[Arc<Value>]) -> Self {
+    pub(super) fn classify(set: &str, spec: &StatefulSetSpec, pods: &[Arc<Value>]) -> Self {
         let mut replicas = BTreeMap::new();
         let mut condemned = Vec::new();
         for pod in pods {
             match identity::parse_ordinal(set, pod.name()) {
-                Some(ordinal) if wanted.contains_ordinal(ordinal) => {
+                Some(ordinal) if spec.contains_ordinal(ordinal) => {
                     replicas.insert(ordinal, Arc::clone(pod));
                 }
                 Some(ordinal) => condemned.push((ordinal, Arc::clone(pod))),
@@ -99,112 +104,112 @@ impl StatefulSetPods {
 /// Plans the next steps for a StatefulSet. `stale` holds the ordinals whose PVC is still owned by an earlier pod; no
 /// pod is created for them until that PVC is gone.
 pub(super) fn plan(
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     update_revision: &str,
     stale: &BTreeSet<i64>,
     now: Timestamp,
 ) -> Vec<Step> {
-    if wanted.deleting {
+    if spec.deleting {
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_replicas(wanted, pods, stale, now, &mut steps) == OrderedProgress::Wait {
+    if plan_replicas(spec, pods, stale, now, &mut steps) == Progress::Wait {
         return steps;
     }
     steps.extend(pods.condemned.iter().map(|(ordinal, _)| Step::RetainClaims(*ordinal)));
-    if plan_scale_down(wanted, pods, now, &mut steps) == OrderedProgress::Wait {
+    if plan_scale_down(spec, pods, now, &mut steps) == Progress::Wait {
         return steps;
     }
-    if wanted.rolling {
-        steps.extend(plan_rolling_update(wanted, pods, update_revision, now));
+    if spec.rolling {
+        steps.extend(plan_rolling_update(spec, pods, update_revision, now));
     }
     steps
 }
 
 /// Whether an `OrderedReady` set may proceed to its next pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OrderedProgress {
+enum Progress {
     Go,
     Wait,
 }
 
 fn plan_replicas(
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     stale: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> OrderedProgress {
-    for ordinal in wanted.ordinals() {
+) -> Progress {
+    for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale.contains(&ordinal) => OrderedProgress::Wait,
+            None if stale.contains(&ordinal) => Progress::Wait,
             None => {
                 steps.push(Step::Create(ordinal));
-                OrderedProgress::Wait
+                Progress::Wait
             }
-            Some(pod) => plan_replica(wanted, ordinal, pod, now, steps),
+            Some(pod) => plan_replica(spec, ordinal, pod, now, steps),
         };
-        if flow == OrderedProgress::Wait && wanted.ordered {
-            return OrderedProgress::Wait;
+        if flow == Progress::Wait && spec.ordered {
+            return Progress::Wait;
         }
     }
-    OrderedProgress::Go
+    Progress::Go
 }
 
 fn plan_replica(
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     ordinal: i64,
     pod: &Value,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> OrderedProgress {
+) -> Progress {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
             steps.push(Step::Delete(pod.name().to_owned()));
         }
-        return OrderedProgress::Wait;
+        return Progress::Wait;
     }
     if pods::phase(pod) == "Pending" {
         steps.push(Step::EnsureClaims(ordinal));
     }
-    if wanted.ordered && is_unavailable(pod, wanted, now) {
-        return OrderedProgress::Wait;
+    if spec.ordered && is_unavailable(pod, spec, now) {
+        return Progress::Wait;
     }
     steps.push(Step::Repair(ordinal));
-    OrderedProgress::Go
+    Progress::Go
 }
 
 fn plan_scale_down(
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> OrderedProgress {
-    let first_unavailable = first_unavailable(wanted, pods, now);
+) -> Progress {
+    let first_unavailable = first_unavailable(spec, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
-            if wanted.ordered {
-                return OrderedProgress::Wait;
+            if spec.ordered {
+                return Progress::Wait;
             }
             continue;
         }
         let healthy =
-            pods::is_running_and_ready(pod) && pods::is_available(pod, wanted.min_ready, now);
+            pods::is_running_and_ready(pod) && pods::is_available(pod, spec.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
-        if wanted.ordered && blocks {
-            return OrderedProgress::Wait;
+        if spec.ordered && blocks {
+            return Progress::Wait;
         }
         steps.push(Step::Delete(pod.name().to_owned()));
-        if wanted.ordered {
-            return OrderedProgress::Wait;
+        if spec.ordered {
+            return Progress::Wait;
         }
     }
-    OrderedProgress::Go
+    Progress::Go
 }
 
 fn first_unavailable<'a>(
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     pods: &'a StatefulSetPods,
     now: Timestamp,
 ) -> Option<&'a str> {
@@ -212,36 +217,36 @@ fn first_unavailable<'a>(
     pods.replicas
         .values()
         .chain(condemned)
-        .find(|pod| is_unavailable(pod, wanted, now))
+        .find(|pod| is_unavailable(pod, spec, now))
         .map(|pod| pod.name())
 }
 
 /// Picks the next pod to replace in a rolling update: one at a time, highest ordinal first, and none while a pod with a
 /// higher ordinal is unavailable.
 fn plan_rolling_update(
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     update_revision: &str,
     now: Timestamp,
 ) -> Option<Step> {
-    let first = wanted.start + wanted.partition.unwrap_or(0);
-    for ordinal in (first..wanted.start + wanted.replicas).rev() {
+    let first = spec.start + spec.partition.unwrap_or(0);
+    for ordinal in (first..spec.start + spec.replicas).rev() {
         // A pod that is created in this pass is not available yet.
         let pod = pods.replicas.get(&ordinal)?;
         if identity::pod_revision(pod) != update_revision && !pod.is_terminating() {
             return Some(Step::Replace(pod.name().to_owned()));
         }
-        if is_unavailable(pod, wanted, now) {
+        if is_unavailable(pod, spec, now) {
             return None;
         }
     }
     None
 }
 
-fn is_unavailable(pod: &Value, wanted: &StatefulSetSpec, now: Timestamp) -> bool {
+fn is_unavailable(pod: &Value, spec: &StatefulSetSpec, now: Timestamp) -> bool {
     pod.is_terminating()
         || !pods::is_running_and_ready(pod)
-        || !pods::is_available(pod, wanted.min_ready, now)
+        || !pods::is_available(pod, spec.min_ready, now)
 }
 
 #[cfg(test)]
@@ -288,10 +293,16 @@ mod tests {
         edited(pod, |pod| pod["metadata"]["deletionTimestamp"] = timestamp_to_json(timestamp_at(0)))
     }
 
+    fn old(ordinal: i64) -> Arc<Value> {
+        edited(&pod(ordinal, "Running", true), |pod| {
+            pod["metadata"]["labels"][identity::REVISION_LABEL] = "old".into();
+        })
+    }
+
     fn steps(set: &Value, pods: &[Arc<Value>]) -> Vec<Step> {
-        let wanted = StatefulSetSpec::from_set(set);
-        let sorted = StatefulSetPods::classify("demo", &wanted, pods);
-        let steps = plan(&wanted, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
+        let spec = StatefulSetSpec::from_set(set);
+        let sorted = StatefulSetPods::classify("demo", &spec, pods);
+        let steps = plan(&spec, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
         let upkeep = |step: &Step| {
             matches!(step, Step::Repair(_) | Step::EnsureClaims(_) | Step::RetainClaims(_))
         };
@@ -312,15 +323,15 @@ mod tests {
 
     #[test]
     fn a_parallel_set_creates_all_pods_at_once() {
-        let wanted = [Step::Create(0), Step::Create(2)];
+        let expected = [Step::Create(0), Step::Create(2)];
         let pods = [pod(1, "Pending", false)];
-        assert_eq!(steps(&set(3, "Parallel"), &pods), wanted);
+        assert_eq!(steps(&set(3, "Parallel"), &pods), expected);
     }
 
     #[test]
     fn a_huge_set_gets_a_limited_number_of_pods() {
-        let wanted: Vec<_> = (0..MAX_PODS).map(Step::Create).collect();
-        assert_eq!(steps(&set(2_000_000_000, "Parallel"), &[]), wanted);
+        let expected: Vec<_> = (0..MAX_PODS).map(Step::Create).collect();
+        assert_eq!(steps(&set(2_000_000_000, "Parallel"), &[]), expected);
     }
 
     #[test]
@@ -359,11 +370,6 @@ mod tests {
     #[test]
     fn a_rolling_update_replaces_the_highest_old_pod_and_waits_for_it() {
         let set = set(3, "Parallel");
-        let old = |ordinal| {
-            edited(&pod(ordinal, "Running", true), |pod| {
-                pod["metadata"]["labels"][identity::REVISION_LABEL] = "old".into();
-            })
-        };
         let replace = |ordinal: i64| Step::Replace(format!("demo-{ordinal}"));
         assert_eq!(steps(&set, &[old(0), old(1), old(2)]), [replace(2)]);
         assert_eq!(steps(&set, &[old(0), old(1), terminating(&old(2))]), []);
@@ -375,11 +381,6 @@ mod tests {
     #[test]
     fn pods_below_the_partition_and_pods_of_on_delete_sets_stay_old() {
         let mut set = set(2, "Parallel");
-        let old = |ordinal| {
-            edited(&pod(ordinal, "Running", true), |pod| {
-                pod["metadata"]["labels"][identity::REVISION_LABEL] = "old".into();
-            })
-        };
         set["spec"]["updateStrategy"]["rollingUpdate"]["partition"] = 1.into();
         assert_eq!(steps(&set, &[old(0), pod(1, "Running", true)]), []);
         set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
@@ -397,9 +398,9 @@ mod tests {
     fn ordinals_respect_the_start_ordinal() {
         let mut set = set(2, "Parallel");
         set["spec"]["ordinals"] = json!({"start": 5});
-        let wanted = [Step::Create(6), delete(0)];
+        let expected = [Step::Create(6), delete(0)];
         let pods = [pod(0, "Running", true), pod(5, "Running", true)];
-        assert_eq!(steps(&set, &pods), wanted);
+        assert_eq!(steps(&set, &pods), expected);
     }
 
     #[test]
@@ -414,10 +415,10 @@ mod tests {
     #[test]
     fn nothing_is_created_on_a_claim_of_an_earlier_pod() {
         let set = set(2, "Parallel");
-        let wanted = StatefulSetSpec::from_set(&set);
-        let sorted = StatefulSetPods::classify("demo", &wanted, &[]);
+        let spec = StatefulSetSpec::from_set(&set);
+        let sorted = StatefulSetPods::classify("demo", &spec, &[]);
         let stale = BTreeSet::from([0]);
-        let steps = plan(&wanted, &sorted, "new", &stale, timestamp_at(0));
+        let steps = plan(&spec, &sorted, "new", &stale, timestamp_at(0));
         assert_eq!(steps, [Step::Create(1)]);
     }
 }

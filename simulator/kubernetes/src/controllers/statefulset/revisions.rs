@@ -8,9 +8,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{ApiError, resource::CONTROLLER_REVISIONS},
+    api::resource::CONTROLLER_REVISIONS,
     controllers::{
-        client::ControllerClient,
+        client::{ApiResult, ControllerClient},
         object::{Meta, controller_reference, ensure_object_at},
         selector,
     },
@@ -27,10 +27,7 @@ pub(super) struct RevisionHistory {
 }
 
 /// Finds a set's current and update revisions, creating the update revision if it is missing.
-pub(super) fn resolve(
-    cluster: &mut ControllerClient,
-    set: &Value,
-) -> Result<RevisionHistory, ApiError> {
+pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<RevisionHistory> {
     let mut all = list_and_adopt(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
     let data = revision_data(set);
@@ -70,7 +67,7 @@ pub(super) fn truncate_history(
     set: &Value,
     revisions: &RevisionHistory,
     used: &BTreeSet<&str>,
-) -> Result<(), ApiError> {
+) -> ApiResult {
     let limit = set["spec"]["revisionHistoryLimit"].as_u64().unwrap_or(10);
     let live = [revisions.current.name(), revisions.update.name()];
     let unused: Vec<&Arc<Value>> = revisions
@@ -85,10 +82,7 @@ pub(super) fn truncate_history(
     Ok(())
 }
 
-fn list_and_adopt(
-    cluster: &mut ControllerClient,
-    set: &Value,
-) -> Result<Vec<Arc<Value>>, ApiError> {
+fn list_and_adopt(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<Value>>> {
     let mut found = Vec::new();
     for revision in cluster.list(&CONTROLLER_REVISIONS, Some(set.namespace())) {
         match revision.controller() {
@@ -117,7 +111,7 @@ fn create(
     data: Value,
     number: i64,
     collisions: &mut i64,
-) -> Result<Arc<Value>, ApiError> {
+) -> ApiResult<Arc<Value>> {
     loop {
         let hash = hash(&data, *collisions);
         let name = format!("{}-{hash}", set.name());

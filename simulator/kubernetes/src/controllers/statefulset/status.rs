@@ -16,7 +16,7 @@ pub(super) struct StatusRevisions<'a> {
 /// Computes a StatefulSet's status from its pods.
 pub(super) fn compute_status<'a>(
     set: &Value,
-    wanted: &StatefulSetSpec,
+    spec: &StatefulSetSpec,
     revisions: &StatusRevisions,
     pods: impl Iterator<Item = &'a Value>,
     replaced: bool,
@@ -27,7 +27,7 @@ pub(super) fn compute_status<'a>(
         replicas += 1;
         if pods::is_running_and_ready(pod) {
             ready += 1;
-            available += i64::from(pods::is_available(pod, wanted.min_ready, now));
+            available += i64::from(pods::is_available(pod, spec.min_ready, now));
         }
         if !pod.is_terminating() {
             let revision = identity::pod_revision(pod);
@@ -39,8 +39,8 @@ pub(super) fn compute_status<'a>(
         current -= 1;
     }
     let mut current_revision = revisions.current;
-    let all = wanted.replicas;
-    if wanted.rolling && (updated, ready, replicas) == (all, all, all) {
+    let all = spec.replicas;
+    if spec.rolling && (updated, ready, replicas) == (all, all, all) {
         current = updated;
         current_revision = revisions.update;
     }
@@ -72,18 +72,10 @@ pub(super) fn needs_update(old: &Value, new: &Value) -> bool {
         old[field] == new[field]
             || (!new[field].is_string() && zero(&old[field]) == zero(&new[field]))
     };
-    generation(new) > generation(old)
-        || ![
-            "replicas",
-            "readyReplicas",
-            "availableReplicas",
-            "currentReplicas",
-            "updatedReplicas",
-            "currentRevision",
-            "updateRevision",
-        ]
-        .into_iter()
-        .all(same)
+    let counts =
+        ["replicas", "readyReplicas", "availableReplicas", "currentReplicas", "updatedReplicas"];
+    let mut fields = counts.into_iter().chain(["currentRevision", "updateRevision"]);
+    generation(new) > generation(old) || !fields.all(same)
 }
 
 #[cfg(test)]
@@ -110,14 +102,8 @@ mod tests {
 
     fn status_at(set: &Value, pods: &[Value], now: i64) -> Value {
         let revisions = StatusRevisions { current: "old", update: "new", collisions: 0 };
-        compute_status(
-            set,
-            &StatefulSetSpec::from_set(set),
-            &revisions,
-            pods.iter(),
-            false,
-            timestamp_at(now),
-        )
+        let spec = StatefulSetSpec::from_set(set);
+        compute_status(set, &spec, &revisions, pods.iter(), false, timestamp_at(now))
     }
 
     #[test]

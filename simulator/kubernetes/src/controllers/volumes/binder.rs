@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use crate::{
     api::{
-        ApiError, ApiServer, ObjectChange, quantity,
+        ApiServer, ObjectChange, quantity,
         resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
     control_plane::node_affinity,
     controllers::{
-        client::ControllerClient,
+        client::{ApiResult, ControllerClient},
         object::{Key, Meta, ensure_object_at},
         queue::{Controller, Requeue},
         scheduler::SELECTED_NODE_ANNOTATION,
@@ -28,7 +28,7 @@ pub struct VolumeBinder {
     provision: Delay,
     draw: DelaySampler,
     /// Provisioning operations in progress, by PVC UID.
-    begun: BTreeMap<String, PendingProvision>,
+    pending: BTreeMap<String, PendingProvision>,
     /// Names of the volumes whose data must be deleted.
     deletes: Arc<Mutex<Vec<String>>>,
 }
@@ -57,7 +57,7 @@ impl VolumeBinder {
         Self {
             provision: timings.provision,
             draw: DelaySampler::new(0x0076_6f6c_756d_6573),
-            begun: BTreeMap::new(),
+            pending: BTreeMap::new(),
             deletes: Arc::clone(deletes),
         }
     }
@@ -83,7 +83,7 @@ impl Controller for VolumeBinder {
         }
         let mut keys = vec![Key::from_object(object)];
         if change.deleted {
-            self.begun.remove(object.uid());
+            self.pending.remove(object.uid());
             let volume = object.text("/spec/volumeName");
             if !volume.is_empty() {
                 keys.push(Key::new("", volume));
@@ -92,19 +92,14 @@ impl Controller for VolumeBinder {
         keys
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         if key.namespace.is_empty() {
             return match cluster.get(&PERSISTENT_VOLUMES, "", &key.name) {
                 Some(volume) => reclaim(cluster, &volume),
                 None => Ok(Requeue::No),
             };
         }
-        let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, &key.namespace, &key.name);
-        let Some(claim) = claim else {
+        let Some(claim) = cluster.get(&PERSISTENT_VOLUME_CLAIMS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
         let volume = claim.text("/spec/volumeName");
@@ -128,7 +123,7 @@ impl VolumeBinder {
         &mut self,
         cluster: &mut ControllerClient,
         claim: &Value,
-    ) -> Result<Requeue, ApiError> {
+    ) -> ApiResult<Requeue> {
         let class_name = storage_class_name(claim);
         let Some(class) = cluster.get(&STORAGE_CLASSES, "", class_name) else {
             let message = format!("storageclass.storage.k8s.io \"{class_name}\" not found");
@@ -144,23 +139,23 @@ impl VolumeBinder {
         let selected = claim.annotation(SELECTED_NODE_ANNOTATION);
         let node = selected.and_then(|name| cluster.get(&NODES, "", name));
         if selected.is_some() && node.is_none() {
-            self.begun.remove(claim.uid());
+            self.pending.remove(claim.uid());
             return clear_selected_node(cluster, claim);
         }
         let now = cluster.now();
-        let Some(begun) = self.begun.get_mut(claim.uid()) else {
+        let Some(pending) = self.pending.get_mut(claim.uid()) else {
             return Ok(self.start_provisioning(cluster, claim, &class));
         };
-        if begun.ready > now {
-            return Ok(Requeue::At(begun.ready));
+        if pending.ready > now {
+            return Ok(Requeue::At(pending.ready));
         }
         let version = claim.text("/metadata/resourceVersion");
-        if begun.resource_version != version {
-            begun.ready = next_resync(now);
-            begun.resource_version = version.to_owned();
-            return Ok(Requeue::At(begun.ready));
+        if pending.resource_version != version {
+            pending.ready = next_resync(now);
+            pending.resource_version = version.to_owned();
+            return Ok(Requeue::At(pending.ready));
         }
-        self.begun.remove(claim.uid());
+        self.pending.remove(claim.uid());
         let name = format!("pvc-{}", claim.uid());
         let volume = match cluster.get(&PERSISTENT_VOLUMES, "", &name) {
             Some(volume) => volume,
@@ -178,9 +173,7 @@ impl VolumeBinder {
         cluster.record_event(claim, "ProvisioningSucceeded", &message);
         bind(cluster, claim, &volume)
     }
-}
 
-impl VolumeBinder {
     fn start_provisioning(
         &mut self,
         cluster: &mut ControllerClient,
@@ -194,13 +187,13 @@ impl VolumeBinder {
         cluster.record_event(claim, "ExternalProvisioning", &message);
         let ready = cluster.now() + self.draw.delay(self.provision);
         let resource_version = claim.text("/metadata/resourceVersion").to_owned();
-        self.begun.insert(claim.uid().to_owned(), PendingProvision { ready, resource_version });
+        self.pending.insert(claim.uid().to_owned(), PendingProvision { ready, resource_version });
         Requeue::At(ready)
     }
 }
 
 /// Removes the selected-node annotation of a PVC whose node is gone, so the scheduler picks another.
-fn clear_selected_node(cluster: &mut ControllerClient, claim: &Value) -> Result<Requeue, ApiError> {
+fn clear_selected_node(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<Requeue> {
     let mut free = claim.clone();
     ensure_object_at(&mut free, &["metadata", "annotations"]).remove(SELECTED_NODE_ANNOTATION);
     cluster.update(&PERSISTENT_VOLUME_CLAIMS, free)?;
@@ -242,11 +235,7 @@ fn bound_claim_key(volume: &Value) -> Option<Key> {
 }
 
 /// Binds a PVC to a volume, expands the volume if requested, and updates both statuses.
-fn bind(
-    cluster: &mut ControllerClient,
-    claim: &Value,
-    volume: &Value,
-) -> Result<Requeue, ApiError> {
+fn bind(cluster: &mut ControllerClient, claim: &Value, volume: &Value) -> ApiResult<Requeue> {
     let owner = volume.text("/spec/claimRef/uid");
     if !owner.is_empty() && owner != claim.uid() {
         let message = format!("volume {:?} already bound to a different claim.", volume.name());
@@ -259,10 +248,10 @@ fn bind(
         volume = (*cluster.update(&PERSISTENT_VOLUMES, volume)?).clone();
     }
     let mut bound = claim.clone();
-    let asked = claim["spec"]["resources"]["requests"]["storage"].clone();
-    let grown = parse_quantity(&asked) > parse_quantity(&volume["spec"]["capacity"]["storage"]);
+    let requested = claim["spec"]["resources"]["requests"]["storage"].clone();
+    let grown = parse_quantity(&requested) > parse_quantity(&volume["spec"]["capacity"]["storage"]);
     if grown && can_expand(cluster, claim) {
-        volume["spec"]["capacity"]["storage"] = asked;
+        volume["spec"]["capacity"]["storage"] = requested;
         volume = (*cluster.update(&PERSISTENT_VOLUMES, volume)?).clone();
     }
     if volume.text("/status/phase") != "Bound" {
@@ -297,9 +286,8 @@ fn can_expand(cluster: &ControllerClient, claim: &Value) -> bool {
 }
 
 /// Marks a bound PVC as `Lost` after its volume has been deleted.
-fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> Result<Requeue, ApiError> {
-    let was_bound = claim.text("/status/phase") == "Bound";
-    if !was_bound {
+fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<Requeue> {
+    if claim.text("/status/phase") != "Bound" {
         return Ok(Requeue::No);
     }
     let mut lost = claim.clone();
@@ -311,7 +299,7 @@ fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> Result<Requ
 }
 
 /// Releases a volume whose PVC is gone, and deletes it if its reclaim policy is `Delete`.
-fn reclaim(cluster: &mut ControllerClient, volume: &Value) -> Result<Requeue, ApiError> {
+fn reclaim(cluster: &mut ControllerClient, volume: &Value) -> ApiResult<Requeue> {
     let Some(key) = bound_claim_key(volume) else {
         return set_phase(cluster, volume, "Available").map(|_| Requeue::No);
     };
@@ -328,11 +316,7 @@ fn reclaim(cluster: &mut ControllerClient, volume: &Value) -> Result<Requeue, Ap
     Ok(Requeue::No)
 }
 
-fn set_phase(
-    cluster: &mut ControllerClient,
-    volume: &Value,
-    phase: &str,
-) -> Result<Arc<Value>, ApiError> {
+fn set_phase(cluster: &mut ControllerClient, volume: &Value, phase: &str) -> ApiResult<Arc<Value>> {
     let mut changed = volume.clone();
     if volume.text("/status/phase") == phase {
         return Ok(Arc::new(changed));

@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use crate::{
     api::{
-        ApiError, ApiServer, ObjectChange, Resource,
+        ApiServer, ObjectChange, Resource,
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
     },
     controllers::{
-        client::ControllerClient,
+        client::{ApiResult, ControllerClient},
         object::{Key, Meta, add_finalizer, remove_finalizer},
         pods,
         queue::{Controller, Requeue},
@@ -45,11 +45,7 @@ impl Controller for VolumeProtection {
         Vec::new()
     }
 
-    fn reconcile(
-        &mut self,
-        cluster: &mut ControllerClient,
-        key: &Key,
-    ) -> Result<Requeue, ApiError> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
         let volume = key.namespace.is_empty();
         let (resource, finalizer): (&Resource, &str) = if volume {
             (&PERSISTENT_VOLUMES, PV_FINALIZER)

@@ -1,0 +1,63 @@
+//! A delayed copy of the Services and EndpointSlices, as cluster DNS and kube-proxy each keep one.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::{
+    api::{ObjectChange, resource::SERVICES},
+    object::Key,
+};
+
+/// Holds an `S` for each Service and an `E` for each EndpointSlice. A later change never overtakes an earlier one.
+#[derive(Debug)]
+pub(crate) struct ServiceTable<S, E> {
+    pub(crate) services: BTreeMap<Key, S>,
+    pub(crate) slices: BTreeMap<Key, E>,
+    pending: VecDeque<(Timestamp, Key, Update<S, E>)>,
+}
+
+/// The new entry, or `None` to remove it.
+#[derive(Debug)]
+enum Update<S, E> {
+    Service(Option<S>),
+    Slice(Option<E>),
+}
+
+impl<S, E> Default for ServiceTable<S, E> {
+    fn default() -> Self {
+        Self { services: BTreeMap::new(), slices: BTreeMap::new(), pending: VecDeque::new() }
+    }
+}
+
+impl<S, E> ServiceTable<S, E> {
+    /// Queues a change to a Service or EndpointSlice, which takes effect no earlier than `at`.
+    pub(crate) fn queue(
+        &mut self,
+        change: &ObjectChange,
+        at: Timestamp,
+        parse_service: fn(&Value) -> Option<S>,
+        parse_slice: fn(&Value) -> Option<E>,
+    ) {
+        let object = (!change.deleted).then_some(&*change.object);
+        let update = if change.is_for_resource(&SERVICES) {
+            Update::Service(object.and_then(parse_service))
+        } else {
+            Update::Slice(object.and_then(parse_slice))
+        };
+        self.pending.push_back((at, Key::from_object(&change.object), update));
+    }
+
+    pub(crate) fn apply_due_updates(&mut self, now: Timestamp) {
+        let due = self.pending.iter().take_while(|(at, ..)| *at <= now).count();
+        for (_, key, update) in self.pending.drain(..due) {
+            match update {
+                Update::Service(Some(service)) => drop(self.services.insert(key, service)),
+                Update::Service(None) => drop(self.services.remove(&key)),
+                Update::Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
+                Update::Slice(None) => drop(self.slices.remove(&key)),
+            }
+        }
+    }
+}
