@@ -21,7 +21,6 @@ pub struct DestructiveCall {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallEffect {
-    /// Removes the member with this ID from the membership.
     RemovesMember(u64),
     /// Deletes the volumes of these PVCs, immediately or with the pods that use them.
     DropsVolumes(BTreeSet<String>),
@@ -108,8 +107,8 @@ pub(crate) mod example {
     /// Returns a cluster with voters 1 to `voters`, of which `holders` have identical data.
     pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
         let claims = |but: u64| {
-            let others = holders.iter().filter(move |id| **id != but);
-            others.map(|id| format!("data-{id}")).collect()
+            let peers = holders.iter().filter(move |id| **id != but);
+            peers.map(|id| format!("data-{id}")).collect()
         };
         let volumes = holders.iter().map(|id| VolumeState {
             claim: format!("data-{id}"),
@@ -125,14 +124,12 @@ pub(crate) mod example {
         }
     }
 
-    /// Returns an observation that contains one destructive call.
     pub(crate) fn observation_with_call(act: CallEffect, before: DataPlacement) -> Observation {
         let call =
             DestructiveCall { at: Duration::from_secs(1), call: "CALL".to_owned(), act, before };
         Observation { destructive_calls: vec![call], ..Observation::default() }
     }
 
-    /// Returns the PVC names of these members.
     pub(crate) fn claim_names(members: &[u64]) -> BTreeSet<String> {
         members.iter().map(|id| format!("data-{id}")).collect()
     }

@@ -67,7 +67,6 @@ pub struct ObservedBackup {
     pub content: Option<BackupContent>,
 }
 
-/// The contents of a completed backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupContent {
     /// The EtcdCluster that was backed up, as `NAMESPACE/NAME/UID`.
@@ -112,7 +111,6 @@ pub struct ObservedCluster {
     pub awaits_approval: bool,
 }
 
-/// A status condition of an EtcdCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
     /// The condition type, such as `Available`, `Progressing` or `Degraded`.
@@ -145,7 +143,6 @@ impl ObservedCluster {
     }
 }
 
-/// An observed member pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedPod {
     pub name: String,
@@ -162,15 +159,12 @@ pub struct ObservedPod {
     /// Whether any of the pod's containers is running.
     pub running: bool,
     pub ready: bool,
-    /// Whether the pod is terminating.
     pub deleting: bool,
-    /// The restart count of the pod's containers.
     pub restarts: u32,
     /// The status of the etcd member in this pod, if it answered.
     pub member: Option<MemberStatus>,
 }
 
-/// The status reported by one etcd member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberStatus {
     pub cluster: u64,
@@ -198,7 +192,6 @@ pub struct MemberList {
     pub members: Vec<ListedMember>,
 }
 
-/// An entry in an etcd member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ListedMember {
     pub id: u64,
@@ -246,12 +239,12 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether an in-place restore had already replaced `member` as a voter when the call `deed` was made. If the call
+    /// Whether an in-place restore had already replaced `member` as a voter when the call `call` was made. If the call
     /// recorded no voters, uses those of this observation.
     #[must_use]
-    pub fn was_replaced_by_restore(&self, deed: &DestructiveCall, member: u64) -> bool {
-        let told = || self.newest_member_list().map(|(_, list)| list.voters());
-        let voters = deed.before.voters.clone().or_else(told);
+    pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
+        let listed = || self.newest_member_list().map(|(_, list)| list.voters());
+        let voters = call.before.voters.clone().or_else(listed);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 

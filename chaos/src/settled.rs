@@ -41,8 +41,8 @@ impl Observation {
             if pod.volume_going {
                 return Err(format!("the PVC of {} was deleted", pod.name));
             }
-            let (size, wanted) = (&pod.volume_size, &resource.volume_size);
-            if size.is_some() && !is_same_quantity(size.as_deref(), wanted.as_deref()) {
+            let (size, desired) = (&pod.volume_size, &resource.volume_size);
+            if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let size = shown(&pod.volume_size);
                 return Err(format!("{} has a volume of {size}", pod.name));
             }
@@ -119,9 +119,9 @@ mod tests {
     fn the_error_names_the_unmet_requirement() {
         let list = [voter(1), voter(2), voter(3)];
         let error_after = |change: fn(&mut Observation)| {
-            let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
-            change(&mut look);
-            look.check_converged(3).expect_err("not settled")
+            let mut observed = observation_at(1, 10, &list, &[1, 2, 3]);
+            change(&mut observed);
+            observed.check_converged(3).expect_err("not settled")
         };
         assert_eq!(error_after(|it| it.resource = None), "there is no EtcdCluster");
         assert_eq!(error_after(|it| it.pods.truncate(2)), "there are 2 pods");
@@ -144,23 +144,23 @@ mod tests {
         assert!(error_after(|it| cluster(it).generation = 2).contains("earlier spec"));
     }
 
-    fn member(look: &mut Observation) -> &mut MemberStatus {
-        look.pods[1].member.as_mut().expect("answers")
+    fn member(observed: &mut Observation) -> &mut MemberStatus {
+        observed.pods[1].member.as_mut().expect("answers")
     }
 
-    fn member_list(look: &mut Observation) -> &mut MemberList {
-        member(look).list.as_mut().expect("tells")
+    fn member_list(observed: &mut Observation) -> &mut MemberList {
+        member(observed).list.as_mut().expect("a member list")
     }
 
-    fn cluster(look: &mut Observation) -> &mut ObservedCluster {
-        look.resource.as_mut().expect("exists")
+    fn cluster(observed: &mut Observation) -> &mut ObservedCluster {
+        observed.resource.as_mut().expect("exists")
     }
 
     #[test]
     fn the_leader_must_be_a_member() {
         let list = [voter(2), voter(3)];
-        let look = observation_at(1, 10, &list, &[2, 3]);
-        assert!(look.check_converged(2).expect_err("leader 1 is gone").contains("leader"));
+        let observed = observation_at(1, 10, &list, &[2, 3]);
+        assert!(observed.check_converged(2).expect_err("leader 1 is gone").contains("leader"));
     }
 
     #[test]

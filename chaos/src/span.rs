@@ -13,7 +13,6 @@ pub struct Span {
 /// The maximum duration, one day. A longer one is assumed to be a mistake in the scenario file.
 const MAX_MILLIS: u64 = 24 * 3_600_000;
 
-/// Alternative spellings accepted for each unit.
 const UNIT_ALIASES: [(&str, &[&str]); 5] = [
     ("d", &["day", "days"]),
     ("h", &["hr", "hrs", "hour", "hours"]),
@@ -78,8 +77,8 @@ fn parse_first_component(text: &str) -> (Option<u64>, &str) {
     let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
     let (unit, rest) = rest.split_at(end);
     let unit = unit.trim();
-    let word = UNIT_ALIASES.iter().find(|(_, words)| words.contains(&unit));
-    let unit = word.map_or(unit, |(unit, _)| unit);
+    let alias = UNIT_ALIASES.iter().find(|(_, aliases)| aliases.contains(&unit));
+    let unit = alias.map_or(unit, |(unit, _)| unit);
     let known = UNITS.into_iter().chain([DAY]).find(|(name, _)| *name == unit);
     (known.and_then(|(_, millis)| decimal_to_millis(number, millis)), rest)
 }
@@ -120,8 +119,8 @@ mod tests {
         let malformed = ["", "5", "s", "5x", "-5s", "1.5ms", "1.s", "1.2.3s", "1m30", "1m-30s"];
         let out_of_range = ["0s", "25h", "2d", "99999999999999999999s"];
         for text in malformed.into_iter().chain(out_of_range) {
-            let refused = text.parse::<Span>().expect_err(text);
-            assert!(refused.contains("like 500ms, 60s, 2m or 1h"), "{refused}");
+            let error = text.parse::<Span>().expect_err(text);
+            assert!(error.contains("like 500ms, 60s, 2m or 1h"), "{error}");
         }
     }
 }

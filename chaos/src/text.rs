@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn rejects_other_encodings_with_line_number() {
-        let refused = decode(b"one\ntwo \x93quoted\x94\n").expect_err("Windows-1252");
-        assert!(refused.to_string().contains("line 2"), "{refused}");
+        let error = decode(b"one\ntwo \x93quoted\x94\n").expect_err("Windows-1252");
+        assert!(error.to_string().contains("line 2"), "{error}");
     }
 }

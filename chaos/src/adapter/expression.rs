@@ -22,7 +22,7 @@ static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::defau
 #[serde(try_from = "String")]
 pub struct Expression {
     program: Program,
-    reading: Mutex<EvaluationSummary>,
+    summary: Mutex<EvaluationSummary>,
 }
 
 /// A summary of an expression's results so far, for debugging an adapter.
@@ -44,7 +44,7 @@ impl TryFrom<String> for Expression {
             ));
         }
         let program = Program::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
-        Ok(Self { program, reading: Mutex::default() })
+        Ok(Self { program, summary: Mutex::default() })
     }
 }
 
@@ -74,7 +74,7 @@ impl Expression {
     }
 
     pub fn evaluation_summary(&self) -> EvaluationSummary {
-        self.reading.lock().clone()
+        self.summary.lock().clone()
     }
 
     pub(super) fn references_variable(&self, variable: &str) -> bool {
@@ -89,7 +89,7 @@ impl Expression {
     fn evaluate<T: Default + PartialEq + ToString>(
         &self,
         variables: &[(&str, &Value)],
-        wanted: &str,
+        expected: &str,
         take: impl Fn(&Cel) -> Option<T>,
     ) -> Option<T> {
         let mut context = CEL_CONTEXT.new_inner_scope();
@@ -97,10 +97,11 @@ impl Expression {
             context.add_variable_from_value(*name, json_to_cel(value));
         }
         let value = self.program.execute(&context).map_err(|error| error.to_string());
-        let value = value.and_then(|it| take(&it).ok_or_else(|| format!("{it:?} is not {wanted}")));
-        let mut reading = self.reading.lock();
-        reading.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());
-        reading.last = Some(value.as_ref().map(T::to_string).map_err(String::clone));
+        let value =
+            value.and_then(|it| take(&it).ok_or_else(|| format!("{it:?} is not {expected}")));
+        let mut summary = self.summary.lock();
+        summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());
+        summary.last = Some(value.as_ref().map(T::to_string).map_err(String::clone));
         value.ok()
     }
 }

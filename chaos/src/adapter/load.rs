@@ -132,9 +132,8 @@ mod tests {
             ("object.spec.size", &long, "500 characters"),
             ("  memory: object", "  # object", "without read.memory"),
         ] {
-            let refused =
-                Adapter::parse(&BUILT_IN_ADAPTERS[0].1.replace(right, wrong)).unwrap_err();
-            assert!(refused.contains(named), "{refused}");
+            let error = Adapter::parse(&BUILT_IN_ADAPTERS[0].1.replace(right, wrong)).unwrap_err();
+            assert!(error.contains(named), "{error}");
         }
     }
 }

@@ -25,7 +25,6 @@ use crate::{
     world::{ActiveFault, STALE_READ_SITUATION, WorldResult, reject_call, unsupported_error},
 };
 
-/// The latency that a slow API server adds to each response.
 const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
 const API_SERVER_DEFAULTS: FaultDefinition =
@@ -144,8 +143,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 ];
 
 fn outage_response(outage: Outage) -> InterceptDecision {
-    let refusal = outage.to_api_error();
-    reject_call(refusal.code, refusal.reason, &refusal.message)
+    let error = outage.to_api_error();
+    reject_call(error.code, error.reason, &error.message)
 }
 
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
@@ -166,27 +165,27 @@ fn intercept(
     it: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {
-    let wire = Arc::clone(it.interceptor()?);
+    let interceptor = Arc::clone(it.interceptor()?);
     let trace = it.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
-    let number = wire.add_rule(rule, trace);
-    it.ends_by(move || wire.remove_rule(number));
+    let number = interceptor.add_rule(rule, trace);
+    it.ends_by(move || interceptor.remove_rule(number));
     Ok(())
 }
 
 fn silence_watches(it: &ActiveFault) -> WorldResult {
-    let wire = Arc::clone(it.interceptor()?);
-    wire.set_watches_paused(true);
-    it.ends_by(move || wire.set_watches_paused(false));
+    let interceptor = Arc::clone(it.interceptor()?);
+    interceptor.set_watches_paused(true);
+    it.ends_by(move || interceptor.set_watches_paused(false));
     Ok(())
 }
 
 async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
-    let (wire, net) = (Arc::clone(it.interceptor()?), Arc::clone(it.kubernetes()?.net()));
+    let (interceptor, net) = (Arc::clone(it.interceptor()?), Arc::clone(it.kubernetes()?.net()));
     let started = it.kubernetes()?.start_stale_api_server().await;
     let (host, server) = started.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let over = Arc::new(AtomicBool::new(false));
     let (world, lasts, is_over) = (Arc::clone(&it.world), it.lasts, Arc::clone(&over));
-    let reads = Arc::clone(&wire);
+    let reads = Arc::clone(&interceptor);
     tokio::spawn(async move {
         tokio::time::sleep(lasts / 2).await;
         if !is_over.load(Relaxed) {
@@ -197,7 +196,7 @@ async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
     });
     it.ends_by(move || {
         over.store(true, Relaxed);
-        wire.redirect_reads(None);
+        interceptor.redirect_reads(None);
         kill_and_remove_host(&net, host);
     });
     Ok(())

@@ -14,7 +14,7 @@ const CLIENT_PORT: u16 = 2379;
 
 struct ElectionStorm {
     world: Arc<dyn World>,
-    keys: MemberDialer,
+    dialer: MemberDialer,
     namespace: String,
     cluster: String,
 }
@@ -22,7 +22,7 @@ struct ElectionStorm {
 pub(super) fn inject(it: &ActiveFault) -> WorldResult {
     let storm = Arc::new(ElectionStorm {
         world: Arc::clone(&it.world),
-        keys: MemberDialer::new(Arc::clone(&it.world), &it.namespace),
+        dialer: MemberDialer::new(Arc::clone(&it.world), &it.namespace),
         namespace: it.namespace.clone(),
         cluster: it.cluster.clone(),
     });
@@ -44,7 +44,7 @@ impl ElectionStorm {
         let (_, Some(endpoint)) = found.ok()?? else { return None };
         for (_, address) in pods::list_members(kube, namespace, cluster, adapter).await.ok()? {
             let Some(address) = address else { continue };
-            let Ok(mut client) = self.keys.dial(&endpoint, &address, CLIENT_PORT).await else {
+            let Ok(mut client) = self.dialer.dial(&endpoint, &address, CLIENT_PORT).await else {
                 continue;
             };
             let Ok(status) = client.status().await else { continue };
@@ -53,8 +53,8 @@ impl ElectionStorm {
                 continue;
             }
             let list = client.member_list().await.ok()?;
-            let others = list.members().iter().filter(|member| !member.is_learner());
-            let mut ids: Vec<u64> = others.map(|member| member.id()).collect();
+            let voters = list.members().iter().filter(|member| !member.is_learner());
+            let mut ids: Vec<u64> = voters.map(|member| member.id()).collect();
             ids.sort_unstable();
             let next = ids.iter().find(|id| **id > own).or(ids.first())?;
             client.move_leader(*next).await.ok()?;

@@ -79,8 +79,8 @@ fn disable_registry(it: &ActiveFault) -> WorldResult {
     Ok(())
 }
 
-fn set_flag_during_fault(it: &ActiveFault, trouble: &Arc<AtomicBool>) {
-    let trouble = Arc::clone(trouble);
-    trouble.store(true, Relaxed);
-    it.ends_by(move || trouble.store(false, Relaxed));
+fn set_flag_during_fault(it: &ActiveFault, flag: &Arc<AtomicBool>) {
+    let flag = Arc::clone(flag);
+    flag.store(true, Relaxed);
+    it.ends_by(move || flag.store(false, Relaxed));
 }

@@ -17,30 +17,29 @@ use crate::{
 /// observation may wait for unresponsive members.
 const OPERATOR_RECOVERY_PERIOD: Duration = Duration::from_secs(15);
 
-/// Injects faults into a world and undoes them.
 pub struct FaultInjector {
     world: Arc<dyn World>,
     namespace: String,
     /// The active faults that still have to be undone, oldest first.
     open: Mutex<Vec<(Fault, Arc<ActiveFault>)>>,
     /// The time until which the operator's view may still be stale from a fault that has ended.
-    blind_until: Mutex<Duration>,
+    stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
-    begun: Mutex<BTreeMap<String, u64>>,
+    counts: Mutex<BTreeMap<String, u64>>,
 }
 
 impl FaultInjector {
     #[must_use]
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Arc<Self> {
         let namespace = namespace.to_owned();
-        let (open, blind_until, begun) = Default::default();
-        Arc::new(Self { world, namespace, open, blind_until, begun })
+        let (open, stale_until, counts) = Default::default();
+        Arc::new(Self { world, namespace, open, stale_until, counts })
     }
 
     /// Returns the seed for the random choices of the next fault of this kind.
     fn next_seed(&self, fault: &Fault) -> Seed {
-        let mut begun = self.begun.lock();
-        let count = begun.entry(fault.kind()).or_default();
+        let mut counts = self.counts.lock();
+        let count = counts.entry(fault.kind()).or_default();
         *count += 1;
         fault.derive_seed(self.world.seed(), *count)
     }
@@ -55,28 +54,30 @@ impl FaultInjector {
         fault: Fault,
         victim: Option<&FaultVictim>,
     ) -> WorldResult {
-        let aim = victim.map(|victim| format!(" ({victim})")).unwrap_or_default();
-        self.record_in_trace(format!("{fault}{aim}"));
-        let (aim, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
-        let mut strike = ActiveFault::new(&self.world, aim, victim, lasts.duration(), fault.call);
-        strike.delay = fault.delay.duration();
-        strike.seed = self.next_seed(&fault);
-        let strike = Arc::new(strike);
-        self.open.lock().push((fault, Arc::clone(&strike)));
-        let begun = (fault.row.begin)(&strike).await;
-        let is_refused = matches!(begun, Err(WorldOperationError::CannotDo { .. }));
-        if is_refused || !strike.has_undo_steps() {
-            self.open.lock().retain(|(_, it)| !Arc::ptr_eq(it, &strike));
-        } else if fault.row.place == FaultLocation::ApiServer && !self.world.patience().is_zero() {
+        let suffix = victim.map(|victim| format!(" ({victim})")).unwrap_or_default();
+        self.record_in_trace(format!("{fault}{suffix}"));
+        let (scope, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
+        let mut active = ActiveFault::new(&self.world, scope, victim, lasts.duration(), fault.call);
+        active.delay = fault.delay.duration();
+        active.seed = self.next_seed(&fault);
+        let active = Arc::new(active);
+        self.open.lock().push((fault, Arc::clone(&active)));
+        let result = (fault.definition.begin)(&active).await;
+        let is_unsupported = matches!(result, Err(WorldOperationError::CannotDo { .. }));
+        if is_unsupported || !active.has_undo_steps() {
+            self.open.lock().retain(|(_, it)| !Arc::ptr_eq(it, &active));
+        } else if fault.definition.place == FaultLocation::ApiServer
+            && !self.world.patience().is_zero()
+        {
             // End the fault from a separate task: the caller may be blocked on the API server when it is due to end.
             let injector = Arc::clone(self);
             tokio::spawn(async move {
-                tokio::time::sleep(strike.lasts).await;
+                tokio::time::sleep(active.lasts).await;
                 // If this fails, the cleanup at the end of the run fails too and reports it.
                 let _ = injector.end_fault(&fault, None).await;
             });
         }
-        begun.map_err(|failed| self.add_error_context(failed, &fault))
+        result.map_err(|failed| self.add_error_context(failed, &fault))
     }
 
     /// Ends a fault that has a duration or that waits for an operator call.
@@ -84,17 +85,17 @@ impl FaultInjector {
     /// # Errors
     /// Fails if the fault cannot be undone.
     pub async fn end_fault(&self, fault: &Fault, victim: Option<&FaultVictim>) -> WorldResult {
-        let whom = victim.cloned().unwrap_or_default();
+        let expected = victim.cloned().unwrap_or_default();
         let is_it =
-            |(it, strike): &mut (Fault, Arc<ActiveFault>)| it == fault && strike.victim == whom;
+            |(it, active): &mut (Fault, Arc<ActiveFault>)| it == fault && active.victim == expected;
         let ended: Vec<_> = self.open.lock().extract_if(.., is_it).collect();
-        for (fault, strike) in ended {
+        for (fault, active) in ended {
             self.record_in_trace(format!("over: {fault}"));
             if fault.impairs_operator() {
-                *self.blind_until.lock() = self.world.clock().elapsed() + OPERATOR_RECOVERY_PERIOD;
+                *self.stale_until.lock() = self.world.clock().elapsed() + OPERATOR_RECOVERY_PERIOD;
             }
-            if let Err(why) = strike.undo().await {
-                self.open.lock().push((fault, strike));
+            if let Err(why) = active.undo().await {
+                self.open.lock().push((fault, active));
                 return Err(why);
             }
         }
@@ -105,8 +106,8 @@ impl FaultInjector {
     pub async fn undo_all_faults(&self) -> Vec<String> {
         let open = std::mem::take(&mut *self.open.lock());
         let mut failed = Vec::new();
-        for (fault, strike) in open.into_iter().rev() {
-            if let Err(why) = strike.undo().await {
+        for (fault, active) in open.into_iter().rev() {
+            if let Err(why) = active.undo().await {
                 failed.push(format!("failed to undo `{fault}`: {why}"));
             }
         }
@@ -116,10 +117,10 @@ impl FaultInjector {
     /// Whether the operator is currently down, impaired by a fault, or may still have a stale view from one.
     #[must_use]
     pub fn is_operator_impaired(&self) -> bool {
-        let is_hindered = self.open.lock().iter().any(|(fault, _)| fault.impairs_operator());
-        is_hindered
+        let is_impaired = self.open.lock().iter().any(|(fault, _)| fault.impairs_operator());
+        is_impaired
             || self.world.lacks_its_operator()
-            || self.world.clock().elapsed() < *self.blind_until.lock()
+            || self.world.clock().elapsed() < *self.stale_until.lock()
     }
 
     fn record_in_trace(&self, what: String) {

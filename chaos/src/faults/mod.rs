@@ -73,7 +73,6 @@ pub struct FaultDefinition {
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
 }
 
-/// The component that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultLocation {
     Member,
@@ -134,8 +133,8 @@ impl Eq for FaultDefinition {}
 /// A kind of fault together with its parameters, such as the target and the duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    row: &'static FaultDefinition,
-    whom: FaultTarget,
+    definition: &'static FaultDefinition,
+    target: FaultTarget,
     lasts: Span,
     call: (u32, OperatorCall),
     peer: FaultTarget,
@@ -143,7 +142,6 @@ pub struct Fault {
     factor: u32,
 }
 
-/// A fault and the trigger that starts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScheduledFault {
     pub trigger: FaultTrigger,
@@ -153,10 +151,10 @@ pub struct ScheduledFault {
 impl Fault {
     /// Creates a fault of the given kind with placeholder values for its target, duration and other parameters.
     #[must_use]
-    pub fn from_definition(row: &'static FaultDefinition) -> Self {
+    pub fn from_definition(definition: &'static FaultDefinition) -> Self {
         Self {
-            row,
-            whom: FaultTarget::Leader,
+            definition,
+            target: FaultTarget::Leader,
             lasts: Span::SECOND,
             call: (1, OperatorCall::Write),
             peer: FaultTarget::Follower,
@@ -174,59 +172,59 @@ impl Fault {
     /// Returns a fault of the kind called `name`, with placeholder parameters.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        all_definitions().find(|row| row.name() == name).map(Self::from_definition)
+        all_definitions().find(|definition| definition.name() == name).map(Self::from_definition)
     }
 
     #[must_use]
     pub fn definition(&self) -> &'static FaultDefinition {
-        self.row
+        self.definition
     }
 
     /// Returns the name of this kind of fault, as used in reports.
     #[must_use]
     pub fn kind(&self) -> String {
-        self.row.name()
+        self.definition.name()
     }
 
     /// Returns the targeted member, if this kind of fault has one.
     #[must_use]
     pub fn target(&self) -> Option<FaultTarget> {
-        self.row.has_placeholder("<member>").then_some(self.whom)
+        self.definition.has_placeholder("<member>").then_some(self.target)
     }
 
     /// Returns how long the fault lasts, or `None` for a one-off fault.
     #[must_use]
     pub fn duration(&self) -> Option<Span> {
-        self.row.has_placeholder("<duration>").then_some(self.lasts)
+        self.definition.has_placeholder("<duration>").then_some(self.lasts)
     }
 
     /// Returns the operator call that triggers the fault and its 1-based occurrence, if it waits for one.
     #[must_use]
     pub fn trigger_call(&self) -> Option<(u32, OperatorCall)> {
-        self.row.has_placeholder("<call>").then_some(self.call)
+        self.definition.has_placeholder("<call>").then_some(self.call)
     }
 
     /// Returns the other member, for a fault on the link between two members.
     #[must_use]
     pub fn peer(&self) -> Option<FaultTarget> {
-        self.row.has_placeholder("<peer>").then_some(self.peer)
+        self.definition.has_placeholder("<peer>").then_some(self.peer)
     }
 
     /// Returns the factor by which the fault multiplies client traffic, if it does.
     #[must_use]
     pub fn factor(&self) -> Option<u32> {
-        self.row.has_placeholder("<factor>").then_some(self.factor)
+        self.definition.has_placeholder("<factor>").then_some(self.factor)
     }
 
     /// Returns the latency that the fault adds, if its sentence has a `<delay>`.
     pub fn delay(&self) -> Option<Span> {
-        self.row.has_placeholder("<delay>").then_some(self.delay)
+        self.definition.has_placeholder("<delay>").then_some(self.delay)
     }
 
     /// Whether `other` is the same kind of fault with the same delay and factor.
     #[must_use]
     pub fn has_same_kind_and_strength(&self, other: &Self) -> bool {
-        (self.row, self.delay, self.factor) == (other.row, other.delay, other.factor)
+        (self.definition, self.delay, self.factor) == (other.definition, other.delay, other.factor)
     }
 
     pub fn with_peer(self, peer: FaultTarget) -> Self {
@@ -243,8 +241,8 @@ impl Fault {
 
     /// Returns this fault with a different target. Has no effect if it targets no member.
     #[must_use]
-    pub fn hitting(self, whom: FaultTarget) -> Self {
-        Self { whom: self.target().map_or(self.whom, |_| whom), ..self }
+    pub fn hitting(self, target: FaultTarget) -> Self {
+        Self { target: self.target().map_or(self.target, |_| target), ..self }
     }
 
     /// Returns this fault with a different duration. Has no effect on a one-off fault.
@@ -264,7 +262,7 @@ impl Fault {
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any)
-            || self.row.damage == Some(DamageKind::StoreObject)
+            || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
     /// Derives the seed for the random choices of the `nth` fault of this kind in a run. It is independent of time and
@@ -277,14 +275,14 @@ impl Fault {
     #[must_use]
     pub fn impairs_operator(&self) -> bool {
         self.duration().is_some()
-            && matches!(self.row.place, FaultLocation::Operator | FaultLocation::ApiServer)
+            && matches!(self.definition.place, FaultLocation::Operator | FaultLocation::ApiServer)
     }
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
-        let text = self.row.words.replace("<member>", &self.whom.to_string());
+        let text = self.definition.words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());
         let text = text.replace("<delay>", &self.delay.to_string());

@@ -103,11 +103,11 @@ async fn cordon_node(it: &ActiveFault) -> WorldResult {
 }
 
 /// Cordons or uncordons a node. A missing node is not an error.
-async fn set_unschedulable(kube: Client, node: String, closed: bool) -> WorldResult {
+async fn set_unschedulable(kube: Client, node: String, cordoned: bool) -> WorldResult {
     let nodes: Api<Node> = Api::all(kube);
-    let patch = Patch::Merge(json!({"spec": {"unschedulable": closed}}));
+    let patch = Patch::Merge(json!({"spec": {"unschedulable": cordoned}}));
     let patched = nodes.patch(&node, &PatchParams::default(), &patch).await;
-    let doing = format!("set node {node} unschedulable to {closed}");
+    let doing = format!("set node {node} unschedulable to {cordoned}");
     ignore_not_found_or_conflict(patched.map(drop)).map_err(|error| kubernetes_error(&doing, error))
 }
 

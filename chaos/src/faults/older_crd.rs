@@ -143,8 +143,8 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> WorldResult {
 
 /// Returns the fields that the API server prunes under this CRD revision.
 fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
-    let rows = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
-    rows.flat_map(|(_, fields)| fields.iter().copied())
+    let later = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
+    later.flat_map(|(_, fields)| fields.iter().copied())
 }
 
 fn downgrade_schema(schema: &mut Value, revision: u32) {

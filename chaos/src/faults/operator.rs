@@ -72,12 +72,12 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-fn run_second_operator(it: &ActiveFault, wire: Option<Arc<dyn Interceptor>>) -> WorldResult {
+fn run_second_operator(it: &ActiveFault, rewriter: Option<Arc<dyn Interceptor>>) -> WorldResult {
     if let Some(program) = it.world.program() {
-        return program.run_beside(it, wire.is_some());
+        return program.run_beside(it, rewriter.is_some());
     }
     let kubernetes = it.kubernetes()?;
-    let other = kubernetes.start_operator_on(operator_options(), wire);
+    let other = kubernetes.start_operator_on(operator_options(), rewriter);
     let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let net = Arc::clone(kubernetes.net());
     it.ends_by(move || kill_and_remove_host(&net, other.host()));
@@ -94,9 +94,9 @@ pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     });
 }
 
-fn schedule_kill(it: &ActiveFault, moment: CallTiming) -> WorldResult {
-    let (wire, (nth, call)) = (Arc::clone(it.interceptor()?), it.call);
-    wire.kill_at(moment, nth, call);
-    it.ends_by(move || wire.cancel_kills());
+fn schedule_kill(it: &ActiveFault, timing: CallTiming) -> WorldResult {
+    let (interceptor, (nth, call)) = (Arc::clone(it.interceptor()?), it.call);
+    interceptor.kill_at(timing, nth, call);
+    it.ends_by(move || interceptor.cancel_kills());
     Ok(())
 }

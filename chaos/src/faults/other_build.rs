@@ -56,25 +56,25 @@ fn needs_rewrite(call: &OutgoingCall) -> bool {
 }
 
 /// Rewrites the objects in a request or response body. Returns `None` if the body needs no rewriting.
-fn rewrite_body(call: &OutgoingCall, way: Direction, body: &[u8]) -> Option<Bytes> {
+fn rewrite_body(call: &OutgoingCall, direction: Direction, body: &[u8]) -> Option<Bytes> {
     if !needs_rewrite(call) {
         return None;
     }
-    let mut told: Value = serde_json::from_slice(body).ok()?;
+    let mut json: Value = serde_json::from_slice(body).ok()?;
     // A list has `items`, a watch event has `object`, and any other body is the object itself.
-    if let Some(items) = told.get_mut("items").and_then(Value::as_array_mut) {
-        items.iter_mut().for_each(|object| rewrite_object(object, way));
-    } else if let Some(object) = told.get_mut("object") {
-        rewrite_object(object, way);
+    if let Some(items) = json.get_mut("items").and_then(Value::as_array_mut) {
+        items.iter_mut().for_each(|object| rewrite_object(object, direction));
+    } else if let Some(object) = json.get_mut("object") {
+        rewrite_object(object, direction);
     } else {
-        rewrite_object(&mut told, way);
+        rewrite_object(&mut json, direction);
     }
-    Some(told.to_string().into())
+    Some(json.to_string().into())
 }
 
 /// Shifts the grace period, template hash and rendering number of an object. Absent fields stay absent.
-fn rewrite_object(object: &mut Value, way: Direction) {
-    let step = match way {
+fn rewrite_object(object: &mut Value, direction: Direction) {
+    let step = match direction {
         Direction::Written => 1,
         Direction::Read => -1,
     };
@@ -119,13 +119,13 @@ mod tests {
 
     #[test]
     fn the_other_build_writes_different_pods_and_reads_them_back_unchanged() {
-        let (wanted, patch) = (stateful_set(30, "1a2b", "4"), api_call("PATCH statefulsets"));
-        let sent = OtherBuildInterceptor.request(&patch, &Bytes::from(wanted.to_string()));
+        let (desired, patch) = (stateful_set(30, "1a2b", "4"), api_call("PATCH statefulsets"));
+        let sent = OtherBuildInterceptor.request(&patch, &Bytes::from(desired.to_string()));
         let sent = sent.expect("another body");
         let stored: Value = serde_json::from_slice(&sent).expect("JSON");
         assert_eq!(stored, stateful_set(31, "b2a1", "3"));
         let read = OtherBuildInterceptor.answer(&patch, &sent).expect("another body");
-        assert_eq!(serde_json::from_slice::<Value>(&read).expect("JSON"), wanted);
+        assert_eq!(serde_json::from_slice::<Value>(&read).expect("JSON"), desired);
         assert_eq!(OtherBuildInterceptor.request(&api_call("PATCH services"), &sent), None);
     }
 
@@ -133,8 +133,8 @@ mod tests {
     fn the_other_build_sees_our_writes_as_newer() {
         let retell = OtherBuildInterceptor.retell(&api_call("WATCH statefulsets")).expect("one");
         let line = json!({"type": "ADDED", "object": stateful_set(30, "1a2b", "4")}).to_string();
-        let told: Value =
+        let json: Value =
             serde_json::from_slice(&retell(line.as_bytes()).expect("a line")).expect("JSON");
-        assert_eq!(told["object"], stateful_set(29, "b2a1", "5"));
+        assert_eq!(json["object"], stateful_set(29, "b2a1", "5"));
     }
 }

@@ -10,7 +10,6 @@ use std::{
 
 use crate::world::{ActiveFault, WorldResult};
 
-/// The interval between the actions of a repeating fault.
 pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs `once` repeatedly on the user's host until the fault ends.

@@ -48,13 +48,13 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 
 /// Whether the victim's volume can be rolled back safely. Raft assumes that a member never forgets what it
 /// acknowledged, so a majority of the voters must have every committed entry without the victim.
-fn can_roll_back(world: &dyn World, look: &Observation, victim: &FaultVictim) -> bool {
+fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
-    let Some(voters) = look.newest_member_list().map(|(_, list)| list.voters()) else {
+    let Some(voters) = observed.newest_member_list().map(|(_, list)| list.voters()) else {
         return false;
     };
     let mut copies = Vec::new();
-    for member in FaultTarget::All.ranked_victims(look, 0) {
+    for member in FaultTarget::All.ranked_victims(observed, 0) {
         for disk in pods.disks(&member) {
             let of_voters = disk.contents().into_iter().filter(|it| voters.contains(&it.member));
             copies
@@ -62,9 +62,9 @@ fn can_roll_back(world: &dyn World, look: &Observation, victim: &FaultVictim) ->
         }
     }
     let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
-    let others = copies.iter().filter(|(is_victim, ..)| !is_victim);
+    let peers = copies.iter().filter(|(is_victim, ..)| !is_victim);
     let complete =
-        others.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
+        peers.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
     complete.count() > voters.len() / 2 && !pods.volume_snapshots(victim).is_empty()
 }
 

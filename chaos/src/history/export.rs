@@ -30,7 +30,6 @@ impl HistoryHeader {
     }
 }
 
-/// An error reading an exported history file.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     #[error(transparent)]

@@ -10,7 +10,6 @@ const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 /// A check that could neither confirm nor refute its rule. It is not a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndecidedCheck {
-    /// The rule that was being checked.
     pub invariant: &'static str,
     /// The end of the part of the history that the check covers.
     pub at: Duration,

@@ -24,7 +24,6 @@ pub struct Operation {
     pub response: Response,
 }
 
-/// A request on one key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Request {
@@ -44,7 +43,6 @@ pub enum Request {
     Revoke { lease: i64 },
 }
 
-/// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Response {
@@ -58,7 +56,6 @@ pub enum Response {
     CompareFailed {
         /// The revision in the response header.
         revision: i64,
-        /// The current value.
         found: Option<String>,
     },
     /// etcd rejected the request because the lease does not exist.
@@ -103,7 +100,6 @@ impl Operation {
             || (self.request == Request::Delete && found.is_some())
     }
 
-    /// Describes the operation for a violation message.
     pub(super) fn describe(&self) -> String {
         let key = &self.key;
         match &self.request {

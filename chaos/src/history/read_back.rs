@@ -19,7 +19,6 @@ use crate::{
 
 const RULE_NAME: &str = "every acknowledged write is readable";
 
-/// The result of reading all acknowledged writes back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadBackReport {
     /// The number of writes that were found at their revision.
@@ -55,22 +54,22 @@ const CURRENT_REVISION: i64 = 0;
 /// When a write can neither be read nor shown to be lost.
 pub async fn read_back(
     history: &History,
-    door: &dyn Connector,
+    connector: &dyn Connector,
 ) -> Result<ReadBackReport, ReadBackError> {
     let mut connection = Connection::new(u32::MAX);
     let mut result = ReadBackReport::default();
     let mut current: BTreeMap<&str, RevisionRead> = BTreeMap::new();
     let all: Vec<(&RecordedPut, i64)> = history.acknowledged().collect();
     for writes in all.chunks(READ_BATCH_SIZE) {
-        if is_batch_present(&mut connection, door, writes).await {
+        if is_batch_present(&mut connection, connector, writes).await {
             result.found += writes.len() as u64;
             continue;
         }
         for &(put, revision) in writes {
-            let then = read_at(&mut connection, door, put, revision).await?;
+            let then = read_at(&mut connection, connector, put, revision).await?;
             let is_compacted = matches!(then, RevisionRead::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
-                let now = read_at(&mut connection, door, put, CURRENT_REVISION).await?;
+                let now = read_at(&mut connection, connector, put, CURRENT_REVISION).await?;
                 current.insert(&put.key, now);
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
@@ -96,7 +95,7 @@ fn is_same_or_later(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
 /// Whether all the writes are found, using a single transaction. On `false`, the caller reads them one by one.
 async fn is_batch_present(
     connection: &mut Connection,
-    door: &dyn Connector,
+    connector: &dyn Connector,
     writes: &[(&RecordedPut, i64)],
 ) -> bool {
     let reads = writes.iter().map(|(put, revision)| {
@@ -104,7 +103,7 @@ async fn is_batch_present(
     });
     let reads = Txn::new().and_then(reads.collect::<Vec<_>>());
     let request = async |client: &mut etcd_client::Client| client.txn(reads).await;
-    let response = connection.send_request(door, request).await;
+    let response = connection.send_request(connector, request).await;
     let answers = response.map(|it| it.op_responses()).unwrap_or_default();
     let values = answers.iter().map(|answer| match answer {
         TxnOpResponse::Get(found) => found.kvs().first().map(|it| it.value()),
@@ -141,7 +140,7 @@ impl RevisionRead {
 
 async fn read_at(
     connection: &mut Connection,
-    door: &dyn Connector,
+    connector: &dyn Connector,
     put: &RecordedPut,
     revision: i64,
 ) -> Result<RevisionRead, ReadBackError> {
@@ -150,7 +149,7 @@ async fn read_at(
         let options = GetOptions::new().with_revision(revision);
         let key = put.key.clone();
         let request = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
-        match connection.send_request(door, request).await {
+        match connection.send_request(connector, request).await {
             Ok(response) => return Ok(RevisionRead::Value(response.kvs().first().cloned())),
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
                 return Ok(RevisionRead::Compacted);

@@ -23,17 +23,17 @@ const MAX_COUNTED_GAP: Duration = Duration::from_secs(10);
 /// Like [`check`], but outages do not count against the watcher. The result is undecided if the
 /// watcher never started to watch although the cluster served other clients.
 #[must_use]
-pub fn verify(history: &History, heard: &ReceivedWrites, now: Duration) -> CheckResults {
+pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
     let mut findings = CheckResults::default();
     match last_due_write(history, now) {
         None => {}
-        Some(_) if heard.since.is_none() => findings.undecided.push(UndecidedCheck {
+        Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
             invariant: RULE_NAME,
             at: now,
             why: "the watching client never completed its first read".to_owned(),
         }),
         Some(put) => {
-            findings.violations.extend(check(history, heard, put.ended + DELIVERY_TIMEOUT))
+            findings.violations.extend(check(history, received, put.ended + DELIVERY_TIMEOUT))
         }
     }
     findings
@@ -51,22 +51,23 @@ fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
 
 /// Whether the watcher has yet to start, or to receive a write that was acknowledged by `until`.
 #[must_use]
-pub fn is_watcher_behind(history: &History, heard: &ReceivedWrites, until: Duration) -> bool {
-    match heard.since {
+pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
+    match received.since {
         None => history.acknowledged().next().is_some(),
-        Some(_) => check(history, heard, until + DELIVERY_TIMEOUT).is_some(),
+        Some(_) => check(history, received, until + DELIVERY_TIMEOUT).is_some(),
     }
 }
 
 /// Returns a violation for the first write that the watcher has not received within [`DELIVERY_TIMEOUT`].
 #[must_use]
-pub fn check(history: &History, heard: &ReceivedWrites, now: Duration) -> Option<Violation> {
-    let since = heard.since?;
+pub fn check(history: &History, received: &ReceivedWrites, now: Duration) -> Option<Violation> {
+    let since = received.since?;
     // Writes that began before the watch may have been covered by the watcher's initial read.
     let is_due = |put: &RecordedPut| put.began >= since && put.ended + DELIVERY_TIMEOUT <= now;
-    let is_known = |put: &RecordedPut| heard.values.contains(&(put.key.clone(), put.value.clone()));
-    let mut unheard = history.acknowledged().filter(|(put, _)| is_due(put) && !is_known(put));
-    let (put, revision) = unheard.next()?;
+    let is_known =
+        |put: &RecordedPut| received.values.contains(&(put.key.clone(), put.value.clone()));
+    let mut missed = history.acknowledged().filter(|(put, _)| is_due(put) && !is_known(put));
+    let (put, revision) = missed.next()?;
     Some(Violation {
         invariant: RULE_NAME,
         at: put.ended,
@@ -84,19 +85,19 @@ mod tests {
     #[test]
     fn undelivered_write_is_a_violation() {
         let history = history(vec![put("a", "x", (5, 9), Some(4))], vec![]);
-        let mut heard =
+        let mut received =
             ReceivedWrites { since: Some(Duration::from_millis(5)), ..ReceivedWrites::default() };
         let late = Duration::from_secs(90);
-        assert_eq!(check(&history, &heard, DELIVERY_TIMEOUT), None, "not due yet");
-        let told = check(&history, &heard, late).expect("a violation");
-        assert!(told.evidence.contains("revision 4"), "{told:?}");
-        heard.since = Some(Duration::from_millis(6));
-        assert_eq!(check(&history, &heard, late), None, "the write began before the watch");
-        heard.since = Some(Duration::from_millis(5));
-        heard.values.insert(("a".to_owned(), "x".to_owned()));
-        assert_eq!(check(&history, &heard, late), None);
-        heard = ReceivedWrites::default();
-        assert_eq!(check(&history, &heard, late), None, "no client is watching");
+        assert_eq!(check(&history, &received, DELIVERY_TIMEOUT), None, "not due yet");
+        let violation = check(&history, &received, late).expect("a violation");
+        assert!(violation.evidence.contains("revision 4"), "{violation:?}");
+        received.since = Some(Duration::from_millis(6));
+        assert_eq!(check(&history, &received, late), None, "the write began before the watch");
+        received.since = Some(Duration::from_millis(5));
+        received.values.insert(("a".to_owned(), "x".to_owned()));
+        assert_eq!(check(&history, &received, late), None);
+        received = ReceivedWrites::default();
+        assert_eq!(check(&history, &received, late), None, "no client is watching");
     }
 
     /// Returns a history with one acknowledged write at each of these times, in seconds.
@@ -125,10 +126,11 @@ mod tests {
 
     #[test]
     fn a_watcher_is_behind_until_it_has_the_writes_up_to_the_given_time() {
-        let mut heard = ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
-        heard.values.insert(("a".to_owned(), "0".to_owned()));
+        let mut received =
+            ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
+        received.values.insert(("a".to_owned(), "0".to_owned()));
         let behind =
-            |until| is_watcher_behind(&writes_at(0..2), &heard, Duration::from_secs(until));
+            |until| is_watcher_behind(&writes_at(0..2), &received, Duration::from_secs(until));
         assert_eq!([behind(0), behind(1)], [false, true]);
     }
 }

@@ -31,39 +31,41 @@ struct CachedSecret {
 pub struct MemberDialer {
     world: Arc<dyn World>,
     namespace: String,
-    read: Arc<Mutex<Option<CachedSecret>>>,
+    cache: Arc<Mutex<Option<CachedSecret>>>,
 }
 
 impl MemberDialer {
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Self {
-        Self { world, namespace: namespace.to_owned(), read: Arc::default() }
+        Self { world, namespace: namespace.to_owned(), cache: Arc::default() }
     }
 
     /// Clears the cached Secret. Call this when the cluster is replaced by a new one.
     pub fn clear_cache(&self) {
-        *self.read.lock() = None;
+        *self.cache.lock() = None;
     }
 
-    /// Connects to `host:port`, using TLS if `way` names a client Secret.
+    /// Connects to `host:port`, using TLS if `endpoint` names a client Secret.
     pub fn dial(
         &self,
-        way: &ClientEndpoint,
+        endpoint: &ClientEndpoint,
         host: &str,
         port: u16,
     ) -> BoxFuture<Result<Client, String>> {
-        let Some(secret) = way.secret.clone() else { return self.world.dial(host, port, None) };
-        let (keys, name, host) = (self.clone(), way.host.clone(), host.to_owned());
+        let Some(secret) = endpoint.secret.clone() else {
+            return self.world.dial(host, port, None);
+        };
+        let (dialer, name, host) = (self.clone(), endpoint.host.clone(), host.to_owned());
         Box::pin(async move {
-            let tls = keys.load_tls_client(&secret, &name).await?;
-            keys.world.dial(&host, port, Some(&tls)).await
+            let tls = dialer.load_tls_client(&secret, &name).await?;
+            dialer.world.dial(&host, port, Some(&tls)).await
         })
     }
 
     /// Returns the cached TLS configuration for `secret`, and whether it is still fresh.
     fn cached_tls_client(&self, secret: &str) -> Option<(TlsClient, bool)> {
-        let read = self.read.lock();
-        let read = read.as_ref().filter(|read| read.secret == secret)?;
-        Some((read.client.clone(), read.at.elapsed() < SECRET_REFRESH_INTERVAL))
+        let cache = self.cache.lock();
+        let cache = cache.as_ref().filter(|cache| cache.secret == secret)?;
+        Some((cache.client.clone(), cache.at.elapsed() < SECRET_REFRESH_INTERVAL))
     }
 
     async fn load_tls_client(&self, secret: &str, name: &str) -> Result<TlsClient, String> {
@@ -86,7 +88,7 @@ impl MemberDialer {
         let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), name);
         let client = client.map_err(|error| error.to_string())?;
         let (at, secret) = (Instant::now(), secret.to_owned());
-        *self.read.lock() = Some(CachedSecret { at, secret, client: client.clone() });
+        *self.cache.lock() = Some(CachedSecret { at, secret, client: client.clone() });
         Ok(client)
     }
 }

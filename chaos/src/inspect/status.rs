@@ -52,8 +52,8 @@ pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> Clust
     let namespace = object.namespace().unwrap_or_default();
     let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
     let secret = adapter.secret.as_ref().map(named);
-    let way = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
-    (third_party::parse_with_adapter(adapter, object, parse_resource(object)), Some(way))
+    let endpoint = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
+    (third_party::parse_with_adapter(adapter, object, parse_resource(object)), Some(endpoint))
 }
 
 fn parse_resource(object: &DynamicObject) -> ObservedCluster {
@@ -105,7 +105,6 @@ fn parse_conditions(status: &Value) -> Vec<Condition> {
     conditions.map(parse).collect()
 }
 
-/// Returns the message of the `Progressing` condition.
 fn progressing_message(status: &Value) -> String {
     let progressing = parse_conditions(status).into_iter().find(|it| it.kind == "Progressing");
     progressing.unwrap_or_default().message

@@ -20,9 +20,9 @@ pub(super) fn parse_with_adapter(
         |it: &Expression| it.eval_int(&object).and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let text = |it: &Option<Expression>| it.as_ref()?.eval_string(&object);
     let kind = "Available".to_owned();
-    let said = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
+    let reported = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
     if let Some(holds) = read.available.as_ref().and_then(|it| it.eval_bool(&object)) {
-        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..said });
+        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..reported });
     }
     let version = read.version.eval_string(&object).unwrap_or_default();
     let generation = read.generation.as_ref();

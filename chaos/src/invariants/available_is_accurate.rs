@@ -28,24 +28,24 @@ impl Invariant for AvailableIsAccurate {
         "etcd-io/etcd-operator #358, cozystack #367"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let resource = look.resource.as_ref()?;
-        if let Some((_, list)) = look.newest_member_list() {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let resource = observed.resource.as_ref()?;
+        if let Some((_, list)) = observed.newest_member_list() {
             self.voters = Some((resource.uid.clone(), list.voters().len()));
         }
         let voters = self.voters.as_ref().filter(|(uid, _)| *uid == resource.uid);
         let voters = voters.map_or(0, |(_, voters)| *voters);
-        let answer = look.members().filter(|member| !member.learner).count();
+        let answer = observed.members().filter(|member| !member.learner).count();
         let claims = resource.condition("Available") == Some(true);
         // A member that has just started may lead before it serves clients.
-        let is_silent = |id| id != 0 && look.members().all(|member| member.id != id);
-        let silent_leader = usize::from(look.members().any(|member| is_silent(member.leader)));
+        let is_silent = |id| id != 0 && observed.members().all(|member| member.id != id);
+        let silent_leader = usize::from(observed.members().any(|member| is_silent(member.leader)));
         let lost = voters > 0 && answer + silent_leader < voters / 2 + 1;
-        if !claims || !lost || look.hindered || resource.deleting {
+        if !claims || !lost || observed.hindered || resource.deleting {
             self.claim.reset();
             return None;
         }
-        let lasted = self.claim.check_duration(STATUS_UPDATE_TIMEOUT, look.at)?;
+        let lasted = self.claim.check_duration(STATUS_UPDATE_TIMEOUT, observed.at)?;
         Some(format!(
             "the status reported Available {lasted} while only {answer} of {voters} voters \
              responded"
@@ -62,15 +62,15 @@ mod tests {
     };
 
     fn reported_available(at: u64, running: &[u64]) -> Observation {
-        let mut look = observation_at(at, 10, &[voter(1), voter(2), voter(3)], running);
-        if let Some(resource) = &mut look.resource {
+        let mut observed = observation_at(at, 10, &[voter(1), voter(2), voter(3)], running);
+        if let Some(resource) = &mut observed.resource {
             resource.conditions.push(Condition {
                 kind: "Available".to_owned(),
                 holds: Some(true),
                 ..Condition::default()
             });
         }
-        look
+        observed
     }
 
     #[test]

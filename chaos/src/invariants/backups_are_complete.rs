@@ -21,8 +21,8 @@ impl Invariant for BackupsAreComplete {
         damage != DamageKind::StoreObject
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.forbidden_acts.iter().find_map(|act| match act {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::HalfABackup(what) => Some(what.clone()),
             _ => None,
         })
@@ -35,9 +35,9 @@ mod tests {
 
     #[test]
     fn manifest_without_snapshot_is_a_violation() {
-        let mut look = Observation::default();
-        assert_eq!(BackupsAreComplete.judge(&look), None);
-        look.forbidden_acts.push(ForbiddenAct::HalfABackup("a.json names a.db".to_owned()));
-        assert!(BackupsAreComplete.judge(&look).is_some());
+        let mut observed = Observation::default();
+        assert_eq!(BackupsAreComplete.judge(&observed), None);
+        observed.forbidden_acts.push(ForbiddenAct::HalfABackup("a.json names a.db".to_owned()));
+        assert!(BackupsAreComplete.judge(&observed).is_some());
     }
 }

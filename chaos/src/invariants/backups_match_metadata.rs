@@ -30,12 +30,11 @@ pub struct BackupsMatchMetadata {
     before: Option<AppliedRevision>,
     /// The revision that each backup must contain; `None` if no member responded just before the request. Keyed by
     /// name, so that a recreated EtcdBackup counts as the same backup.
-    asked: BTreeMap<String, Option<AppliedRevision>>,
+    required: BTreeMap<String, Option<AppliedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
     /// The time since which each EtcdBackup has been missing from its store, by UID.
-    lacking: BTreeMap<String, Duration>,
-    /// Whether a fault has removed an object from a store.
+    missing_since: BTreeMap<String, Duration>,
     is_store_damaged: bool,
 }
 
@@ -61,30 +60,30 @@ impl Invariant for BackupsMatchMetadata {
         true
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        for member in look.members().filter(|member| member.cluster != 0) {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        for member in observed.members().filter(|member| member.cluster != 0) {
             let seen = self.clusters.entry(member.cluster);
             let seen = seen.or_insert((member.revision, member.revision));
             seen.1 = seen.1.max(member.revision);
         }
         let mut found = None;
-        for backup in &look.backups {
+        for backup in &observed.backups {
             let before = self.before;
-            let asked = self.asked.entry(backup.name.clone()).or_insert(before);
+            let required = self.required.entry(backup.name.clone()).or_insert(before);
             // A fault that destroyed data since then may have lost acknowledged writes.
-            let asked = asked.filter(|it| look.destroyed.is_none_or(|at| at < it.at));
+            let required = required.filter(|it| observed.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
-                let broken = self.check_content(backup, content, asked, look.at);
+                let broken = self.check_content(backup, content, required, observed.at);
                 found = found.or(broken);
             }
         }
-        let there: BTreeSet<&String> = look.backups.iter().map(|it| &it.name).collect();
-        self.asked.retain(|name, _| there.contains(name));
-        let newest = look.members().max_by_key(|member| member.applied);
+        let there: BTreeSet<&String> = observed.backups.iter().map(|it| &it.name).collect();
+        self.required.retain(|name, _| there.contains(name));
+        let newest = observed.members().max_by_key(|member| member.applied);
         self.before = newest.map(|member| AppliedRevision {
             cluster: member.cluster,
             revision: member.revision,
-            at: look.at,
+            at: observed.at,
         });
         found
     }
@@ -95,12 +94,12 @@ impl BackupsMatchMetadata {
         &mut self,
         backup: &ObservedBackup,
         content: &BackupContent,
-        asked: Option<AppliedRevision>,
+        required: Option<AppliedRevision>,
         at: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);
         // An EtcdBackup that is recreated with another UID is still the same backup.
-        let asked = asked.filter(|_| !self.complete.contains_key(name));
+        let required = required.filter(|_| !self.complete.contains_key(name));
         let first = self.complete.entry(name.clone()).or_insert(content.clone());
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
@@ -109,11 +108,11 @@ impl BackupsMatchMetadata {
                 first.revision, first.cluster, content.cluster
             ));
         }
-        if let Some(asked) = asked.filter(|asked| has < asked.revision) {
+        if let Some(required) = required.filter(|required| has < required.revision) {
             return Some(format!(
                 "EtcdBackup {name} has revision {has}, but cluster {:x} was at {} when the \
                  backup was requested",
-                asked.cluster, asked.revision
+                required.cluster, required.revision
             ));
         }
         if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
@@ -142,11 +141,11 @@ impl BackupsMatchMetadata {
         at: Duration,
     ) -> Option<String> {
         if content.is_stored != Some(false) || self.is_store_damaged {
-            self.lacking.remove(&backup.uid);
+            self.missing_since.remove(&backup.uid);
             return None;
         }
         let name = &backup.name;
-        let since = *self.lacking.entry(backup.uid.clone()).or_insert(at);
+        let since = *self.missing_since.entry(backup.uid.clone()).or_insert(at);
         (at - since > PRUNED_BACKUP_TIMEOUT).then(|| {
             format!("EtcdBackup {name} is reported as complete, but is missing from its store")
         })
@@ -168,11 +167,11 @@ mod tests {
         (cluster, revision): (u64, i64),
         backup: Option<ObservedBackup>,
     ) -> Observation {
-        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
-        let member = look.pods[0].member.as_mut().expect("answers");
+        let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
+        let member = observed.pods[0].member.as_mut().expect("answers");
         (member.cluster, member.revision) = (cluster, revision);
-        look.backups = backup.into_iter().collect();
-        look
+        observed.backups = backup.into_iter().collect();
+        observed
     }
 
     fn backup(
@@ -185,26 +184,26 @@ mod tests {
 
     #[test]
     fn backup_missing_acknowledged_writes_is_a_violation() {
-        let judged = |has: i64| {
+        let check = |has: i64| {
             let mut rule = BackupsMatchMetadata::default();
             assert_eq!(rule.judge(&cluster_at(1, (7, 40), None)), None);
             assert_eq!(rule.judge(&cluster_at(2, (7, 45), backup("u", None, None))), None);
             rule.judge(&cluster_at(9, (7, 60), backup("u", None, Some(content_at(has)))))
         };
-        assert_eq!(judged(40), None);
-        assert!(judged(39).expect("a violation").contains("was at 40"));
+        assert_eq!(check(40), None);
+        assert!(check(39).expect("a violation").contains("was at 40"));
     }
 
     #[test]
     fn pre_restore_backup_with_restored_data_is_a_violation() {
-        let judged = |has: i64| {
+        let check = |has: i64| {
             let mut rule = BackupsMatchMetadata::default();
             assert_eq!(rule.judge(&cluster_at(1, (7, 40), None)), None);
             assert_eq!(rule.judge(&cluster_at(2, (8, 1_000), None)), None);
             let made = backup("u", Some(7), Some(content_at(has)));
             rule.judge(&cluster_at(3, (8, 1_001), made))
         };
-        assert!(judged(1_001).expect("a violation").contains("which replaced it"));
+        assert!(check(1_001).expect("a violation").contains("which replaced it"));
         let mut rule = BackupsMatchMetadata::default();
         rule.judge(&cluster_at(1, (7, 40), None));
         let made = backup("u", Some(7), Some(content_at(41)));
@@ -218,8 +217,8 @@ mod tests {
         let first = backup("u", None, Some(content_at(40)));
         assert_eq!(rule.judge(&cluster_at(1, (7, 40), first)), None);
         let copied = backup("v", None, Some(content_at(41)));
-        let judged = rule.judge(&cluster_at(9, (7, 41), copied));
-        assert!(judged.expect("a violation").contains("had revision 40"));
+        let check = rule.judge(&cluster_at(9, (7, 41), copied));
+        assert!(check.expect("a violation").contains("had revision 40"));
     }
 
     #[test]

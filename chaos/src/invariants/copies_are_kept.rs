@@ -30,30 +30,30 @@ impl Invariant for CopiesAreKept {
         "etcd documentation, Failure modes"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.destructive_calls.iter().find_map(|deed| check_call(deed, look))
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.destructive_calls.iter().find_map(|record| check_call(record, observed))
     }
 }
 
-fn check_call(deed: &DestructiveCall, look: &Observation) -> Option<String> {
-    let (wanted, destroyed) = (deed.before.wanted?, look.destroyed);
-    let mut had = deed.before.voters_with_data();
+fn check_call(record: &DestructiveCall, observed: &Observation) -> Option<String> {
+    let (wanted, destroyed) = (record.before.wanted?, observed.destroyed);
+    let mut had = record.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
-    had.retain(|member| !look.was_replaced_by_restore(deed, *member));
-    let stay = deed.before.volumes.iter().filter(|volume| !volume.going);
+    had.retain(|member| !observed.was_replaced_by_restore(record, *member));
+    let stay = record.before.volumes.iter().filter(|volume| !volume.going);
     let stay: BTreeSet<u64> = stay.flat_map(|it| &it.data).map(|it| it.member).collect();
     if wanted == 0 && !had.is_disjoint(&stay) {
         had.retain(|member| stay.contains(member));
     }
     // Scaling to 0 hands the cluster over to the external members, if there are at least as many of them.
-    let others = deed.before.voters.iter().flatten().filter(|id| !had.contains(id)).count();
-    if wanted == 0 && others >= had.len() && !look.others.is_empty() {
+    let external = record.before.voters.iter().flatten().filter(|id| !had.contains(id)).count();
+    if wanted == 0 && external >= had.len() && !observed.others.is_empty() {
         return None;
     }
-    let dropped: BTreeSet<u64> = match &deed.act {
+    let dropped: BTreeSet<u64> = match &record.act {
         CallEffect::RemovesMember(id) => BTreeSet::from([*id]),
         CallEffect::DropsVolumes(claims) => {
-            deed.before.data_on(claims).map(|(_, data)| data.member).collect()
+            record.before.data_on(claims).map(|(_, data)| data.member).collect()
         }
         CallEffect::BeginsAnew | CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {
             return None;
@@ -65,16 +65,16 @@ fn check_call(deed: &DestructiveCall, look: &Observation) -> Option<String> {
         wanted => before.min(wanted as usize),
     };
     let just_resized =
-        look.resized.filter(|(at, _)| deed.at.saturating_sub(*at) < REACTION_GRACE_PERIOD);
-    let unheard = just_resized.map(|(_, size)| needed_for(size));
-    let needed = unheard.unwrap_or(before).min(needed_for(wanted));
-    let just_lost = destroyed.and_then(|at| deed.at.checked_sub(at));
+        observed.resized.filter(|(at, _)| record.at.saturating_sub(*at) < REACTION_GRACE_PERIOD);
+    let needed_before_resize = just_resized.map(|(_, size)| needed_for(size));
+    let needed = needed_before_resize.unwrap_or(before).min(needed_for(wanted));
+    let just_lost = destroyed.and_then(|at| record.at.checked_sub(at));
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
             "the operator's {} reduced the members that have the data to {after} of {before}; \
              the desired size is {wanted}",
-            deed.call
+            record.call
         )
     })
 }
@@ -101,24 +101,26 @@ mod tests {
 
     #[test]
     fn disk_loss_just_before_a_removal_is_tolerated() {
-        let mut look = observation_with_call(RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
-        assert!(CopiesAreKept.judge(&look).is_some());
-        look.destroyed = look.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
-        assert_eq!(CopiesAreKept.judge(&look), None);
-        look.destroyed = Some(Duration::ZERO);
-        look.destructive_calls[0].at = REACTION_GRACE_PERIOD;
-        assert!(CopiesAreKept.judge(&look).is_some());
+        let mut observed =
+            observation_with_call(RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
+        assert!(CopiesAreKept.judge(&observed).is_some());
+        observed.destroyed =
+            observed.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
+        assert_eq!(CopiesAreKept.judge(&observed), None);
+        observed.destroyed = Some(Duration::ZERO);
+        observed.destructive_calls[0].at = REACTION_GRACE_PERIOD;
+        assert!(CopiesAreKept.judge(&observed).is_some());
     }
 
     #[test]
     fn resize_just_before_a_removal_is_tolerated() {
-        let mut look = observation_with_call(RemovesMember(2), data_placement(5, 2, &[1, 2]));
-        assert!(CopiesAreKept.judge(&look).is_some());
-        look.destructive_calls[0].at = Duration::from_secs(60);
-        look.resized = Some((Duration::from_millis(59_900), 1));
-        assert_eq!(CopiesAreKept.judge(&look), None);
-        look.resized = Some((Duration::from_secs(50), 1));
-        assert!(CopiesAreKept.judge(&look).is_some());
+        let mut observed = observation_with_call(RemovesMember(2), data_placement(5, 2, &[1, 2]));
+        assert!(CopiesAreKept.judge(&observed).is_some());
+        observed.destructive_calls[0].at = Duration::from_secs(60);
+        observed.resized = Some((Duration::from_millis(59_900), 1));
+        assert_eq!(CopiesAreKept.judge(&observed), None);
+        observed.resized = Some((Duration::from_secs(50), 1));
+        assert!(CopiesAreKept.judge(&observed).is_some());
     }
 
     #[test]

@@ -18,8 +18,8 @@ impl Invariant for DeletesByUid {
         "Sieve, OSDI 2022; zookeeper-operator #312, rabbitmq #648, cass-operator #412"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.forbidden_acts.iter().find_map(|act| match act {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::BlindDeletion(what) => Some(what.clone()),
             _ => None,
         })
@@ -32,10 +32,10 @@ mod tests {
 
     #[test]
     fn deletion_without_uid_is_a_violation() {
-        let mut look = Observation::default();
-        assert_eq!(DeletesByUid.judge(&look), None);
+        let mut observed = Observation::default();
+        assert_eq!(DeletesByUid.judge(&observed), None);
         let path = "/api/v1/pods/demo-1".to_owned();
-        look.forbidden_acts.push(ForbiddenAct::BlindDeletion(path));
-        assert!(DeletesByUid.judge(&look).is_some());
+        observed.forbidden_acts.push(ForbiddenAct::BlindDeletion(path));
+        assert!(DeletesByUid.judge(&observed).is_some());
     }
 }

@@ -25,8 +25,8 @@ impl Invariant for DrillsPass {
         !matches!(damage, DamageKind::StoreObject | DamageKind::Database)
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let mut conditions = look.resource.as_ref()?.conditions.iter();
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let mut conditions = observed.resource.as_ref()?.conditions.iter();
         let failed = conditions.find(|condition| condition.reason == DRILL_FAILED_REASON)?;
         Some(failed.message.clone())
     }
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn a_drill_that_failed_is_a_violation() {
-        let look = |reason: &str| Observation {
+        let observed = |reason: &str| Observation {
             resource: Some(ObservedCluster {
                 conditions: vec![Condition {
                     kind: "BackedUp".to_owned(),
@@ -51,8 +51,8 @@ mod tests {
             }),
             ..Observation::default()
         };
-        assert_eq!(DrillsPass.judge(&look("Fresh")), None);
-        let told = DrillsPass.judge(&look(DRILL_FAILED_REASON));
-        assert_eq!(told.as_deref(), Some("backup b is damaged"));
+        assert_eq!(DrillsPass.judge(&observed("Fresh")), None);
+        let evidence = DrillsPass.judge(&observed(DRILL_FAILED_REASON));
+        assert_eq!(evidence.as_deref(), Some("backup b is damaged"));
     }
 }

@@ -18,8 +18,8 @@ const REMOVE_MEMBERS_ANNOTATION: &str = "remove-members";
 
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
-    others: BTreeSet<u64>,
-    hosts: BTreeSet<u64>,
+    external: BTreeSet<u64>,
+    original: BTreeSet<u64>,
     /// The voters that have already been checked.
     voters: BTreeSet<u64>,
     /// Whether the annotation named all original voters when the membership was last seen, or at any time since.
@@ -35,54 +35,54 @@ impl Invariant for ExternalMembersKeepMajority {
         "a guarantee of this project"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let of_others = look.others.iter().filter_map(|pod| pod.member.as_ref());
-        self.others.extend(of_others.map(|member| member.id));
-        if self.others.is_empty() {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let external = observed.others.iter().filter_map(|pod| pod.member.as_ref());
+        self.external.extend(external.map(|member| member.id));
+        if self.external.is_empty() {
             return None;
         }
-        let annotations = look.resource.iter().flat_map(|resource| &resource.annotations);
-        let words = annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_ANNOTATION));
-        let words: Vec<&String> = words.map(|(_, word)| word).collect();
-        let is_named = |id: &u64| words.iter().any(|word| word.contains(&format!("{id:x}")));
-        let removed = look.destructive_calls.iter().find_map(|deed| match &deed.act {
-            CallEffect::RemovesMember(id) if self.others.contains(id) && !is_named(id) => {
+        let annotations = observed.resource.iter().flat_map(|resource| &resource.annotations);
+        let approvals = annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_ANNOTATION));
+        let approvals: Vec<&String> = approvals.map(|(_, value)| value).collect();
+        let is_named = |id: &u64| approvals.iter().any(|value| value.contains(&format!("{id:x}")));
+        let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {
+            CallEffect::RemovesMember(id) if self.external.contains(id) && !is_named(id) => {
                 Some(format!(
                     "{} removes external member {id:x}, which the remove-members annotation \
                      does not name",
-                    deed.call
+                    record.call
                 ))
             }
             _ => None,
         });
-        removed.or_else(|| self.check_majority(look, is_named))
+        removed.or_else(|| self.check_majority(observed, is_named))
     }
 }
 
 impl ExternalMembersKeepMajority {
     fn check_majority(
         &mut self,
-        look: &Observation,
+        observed: &Observation,
         is_named: impl Fn(&u64) -> bool,
     ) -> Option<String> {
-        let Some((_, list)) = look.newest_member_list() else {
-            self.was_approved |= !self.hosts.is_empty() && self.hosts.iter().all(is_named);
+        let Some((_, list)) = observed.newest_member_list() else {
+            self.was_approved |= !self.original.is_empty() && self.original.iter().all(is_named);
             return None;
         };
-        if list.ids().is_subset(&self.others) {
-            self.hosts = list.voters();
+        if list.ids().is_subset(&self.external) {
+            self.original = list.voters();
         }
         let voters = list.voters();
-        let hosts: Vec<&u64> = voters.intersection(&self.hosts).collect();
-        let is_approved = hosts.iter().all(|id| is_named(id));
+        let original: Vec<&u64> = voters.intersection(&self.original).collect();
+        let is_approved = original.iter().all(|id| is_named(id));
         // A promotion happens between two observations, so the annotation counts at either of them.
         let may_promote = std::mem::replace(&mut self.was_approved, is_approved) || is_approved;
         let has_promoted = !voters.is_subset(&self.voters);
         self.voters.extend(&voters);
-        (has_promoted && !may_promote && hosts.len() <= voters.len() / 2).then(|| {
+        (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
                 "only {} of {} voters belong to the original cluster, so it has lost its majority",
-                hosts.len(),
+                original.len(),
                 voters.len()
             )
         })
@@ -100,28 +100,28 @@ mod tests {
     /// Builds an observation of `count` voters, of which members 1 to 3 are external.
     fn with_voters(at: u64, count: u64) -> Observation {
         let list: Vec<_> = (1..=count).map(voter).collect();
-        let mut look = observation_at(at, 10 + at, &list, &[]);
+        let mut observed = observation_at(at, 10 + at, &list, &[]);
         let pods: Vec<_> = (0..count).map(|index| pod(index, &list)).collect();
-        (look.others, look.pods) = (pods[..3].to_vec(), pods[3..].to_vec());
-        look
+        (observed.others, observed.pods) = (pods[..3].to_vec(), pods[3..].to_vec());
+        observed
     }
 
-    fn approved(mut look: Observation) -> Observation {
-        let resource = look.resource.as_mut().expect("there");
+    fn approved(mut observed: Observation) -> Observation {
+        let resource = observed.resource.as_mut().expect("there");
         resource.annotations.insert("etcd.etcd.io/remove-members".into(), "u/1,2,3".into());
-        look
+        observed
     }
 
     #[test]
     fn external_members_losing_their_majority_requires_approval() {
-        let judged = |last: Observation| {
+        let check = |last: Observation| {
             let mut rule = ExternalMembersKeepMajority::default();
             assert_eq!(rule.judge(&with_voters(1, 3)), None);
             assert_eq!(rule.judge(&with_voters(2, 5)), None);
             rule.judge(&last)
         };
-        assert!(judged(with_voters(3, 6)).expect("a violation").contains("3 of 6 voters"));
-        assert_eq!(judged(approved(with_voters(3, 6))), None);
+        assert!(check(with_voters(3, 6)).expect("a violation").contains("3 of 6 voters"));
+        assert_eq!(check(approved(with_voters(3, 6))), None);
         let mut added_later = ExternalMembersKeepMajority::default();
         assert_eq!(added_later.judge(&with_voters(1, 6)), None);
     }

@@ -12,25 +12,25 @@ use crate::{
 /// Remembers which member reported the last accepted member list, and at which applied index.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct MembershipTracker {
-    teller: Option<(u64, u64)>,
+    source: Option<(u64, u64)>,
 }
 
 impl MembershipTracker {
     /// Returns the next member list, or `None` if no reported list is known to be at least as new as the last one.
-    pub(super) fn next_list<'a>(&mut self, look: &'a Observation) -> Option<&'a MemberList> {
-        let tellers = || look.members().filter(|member| member.list.is_some());
+    pub(super) fn next_list<'a>(&mut self, observed: &'a Observation) -> Option<&'a MemberList> {
+        let sources = || observed.members().filter(|member| member.list.is_some());
         let is_linearizable =
             |member: &&MemberStatus| member.list.as_ref().is_some_and(|list| list.linearizable);
         let newest = |member: &&MemberStatus| member.applied;
-        let told = match self.teller {
-            None => tellers().max_by_key(newest),
-            Some((id, applied)) => tellers()
+        let chosen = match self.source {
+            None => sources().max_by_key(newest),
+            Some((id, applied)) => sources()
                 .filter(is_linearizable)
                 .max_by_key(newest)
-                .or_else(|| tellers().find(|it| it.id == id && it.applied >= applied)),
+                .or_else(|| sources().find(|it| it.id == id && it.applied >= applied)),
         }?;
-        self.teller = Some((told.id, told.applied));
-        told.list.as_ref()
+        self.source = Some((chosen.id, chosen.applied));
+        chosen.list.as_ref()
     }
 }
 
@@ -39,37 +39,37 @@ mod tests {
     use super::*;
     use crate::observation::example::{observation_at, voter};
 
-    fn without_linearizable_reads(mut look: Observation) -> Observation {
-        for pod in &mut look.pods {
+    fn without_linearizable_reads(mut observed: Observation) -> Observation {
+        for pod in &mut observed.pods {
             let list = pod.member.as_mut().and_then(|member| member.list.as_mut());
-            list.expect("tells").linearizable = false;
+            list.expect("a member list").linearizable = false;
         }
-        look
+        observed
     }
 
     /// Returns the length of the next list that `tracker` accepts.
-    fn next_len(tracker: &mut MembershipTracker, look: &Observation) -> Option<usize> {
-        tracker.next_list(look).map(|list| list.members.len())
+    fn next_len(tracker: &mut MembershipTracker, observed: &Observation) -> Option<usize> {
+        tracker.next_list(observed).map(|list| list.members.len())
     }
 
     #[test]
     fn list_from_another_member_requires_a_linearizable_read() {
-        let mut believed = MembershipTracker::default();
+        let mut tracker = MembershipTracker::default();
         let (both, one) = ([voter(1), voter(2)], [voter(1)]);
-        assert_eq!(next_len(&mut believed, &observation_at(1, 10, &both, &[1])), Some(2));
-        assert_eq!(next_len(&mut believed, &observation_at(2, 10, &one, &[1])), Some(1));
+        assert_eq!(next_len(&mut tracker, &observation_at(1, 10, &both, &[1])), Some(2));
+        assert_eq!(next_len(&mut tracker, &observation_at(2, 10, &one, &[1])), Some(1));
         let lagging = without_linearizable_reads(observation_at(3, 10, &both, &[2]));
-        assert_eq!(next_len(&mut believed, &lagging), None);
-        assert_eq!(next_len(&mut believed, &observation_at(4, 9, &both, &[2])), Some(2));
+        assert_eq!(next_len(&mut tracker, &lagging), None);
+        assert_eq!(next_len(&mut tracker, &observation_at(4, 9, &both, &[2])), Some(2));
     }
 
     #[test]
     fn list_from_the_same_member_is_accepted_without_quorum() {
-        let mut believed = MembershipTracker::default();
-        assert_eq!(next_len(&mut believed, &observation_at(1, 10, &[voter(1)], &[1])), Some(1));
+        let mut tracker = MembershipTracker::default();
+        assert_eq!(next_len(&mut tracker, &observation_at(1, 10, &[voter(1)], &[1])), Some(1));
         let grown = without_linearizable_reads(observation_at(2, 11, &[voter(1), voter(2)], &[1]));
-        assert_eq!(next_len(&mut believed, &grown), Some(2));
+        assert_eq!(next_len(&mut tracker, &grown), Some(2));
         let replayed = without_linearizable_reads(observation_at(3, 5, &[voter(1)], &[1]));
-        assert_eq!(next_len(&mut believed, &replayed), None);
+        assert_eq!(next_len(&mut tracker, &replayed), None);
     }
 }

@@ -58,7 +58,7 @@ pub trait Invariant {
     fn source(&self) -> &'static str;
 
     /// Checks the next observation. Returns a description of the violation, if any.
-    fn judge(&mut self, look: &Observation) -> Option<String>;
+    fn judge(&mut self, observed: &Observation) -> Option<String>;
 
     /// Adapts the rule to damage that a fault has done. Returns `false` if the damage itself can
     /// break the rule, so that a violation would say nothing about the operator.
@@ -72,14 +72,14 @@ pub trait Invariant {
 struct ConditionTimer {
     since: Option<Duration>,
     /// Whether the current occurrence has already been reported.
-    told: bool,
+    is_reported: bool,
     longest: Duration,
 }
 
 impl ConditionTimer {
     /// Resets the timer, because the condition does not hold.
     fn reset(&mut self) {
-        (self.since, self.told) = (None, false);
+        (self.since, self.is_reported) = (None, false);
     }
 
     /// Records that the condition holds at time `at`. Describes its duration the first time that it exceeds `allowed`.
@@ -87,10 +87,10 @@ impl ConditionTimer {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);
         self.longest = self.longest.max(so_far);
-        if self.told || so_far <= allowed {
+        if self.is_reported || so_far <= allowed {
             return None;
         }
-        self.told = true;
+        self.is_reported = true;
         Some(describe_duration(since, at, allowed))
     }
 }
@@ -125,7 +125,6 @@ pub struct InvariantMonitor {
     violations: Vec<Violation>,
 }
 
-/// The maximum number of violations that are recorded in a run.
 const MAX_VIOLATIONS: usize = 50;
 
 impl Default for InvariantMonitor {
@@ -156,11 +155,11 @@ impl Default for InvariantMonitor {
 
 impl InvariantMonitor {
     /// Checks the next observation against all invariants, and returns the new violations.
-    pub fn check_observation(&mut self, look: &Observation) -> Vec<Violation> {
+    pub fn check_observation(&mut self, observed: &Observation) -> Vec<Violation> {
         let mut new = Vec::new();
         for invariant in &mut self.invariants {
-            let Some(evidence) = invariant.judge(look) else { continue };
-            new.push(Violation { invariant: invariant.name(), at: look.at, evidence });
+            let Some(evidence) = invariant.judge(observed) else { continue };
+            new.push(Violation { invariant: invariant.name(), at: observed.at, evidence });
         }
         new.retain(|violation| self.record_violation(violation));
         new
@@ -188,7 +187,6 @@ impl InvariantMonitor {
         &self.violations
     }
 
-    /// Returns the names of the active invariants.
     pub fn invariant_names(&self) -> impl Iterator<Item = &'static str> {
         self.invariants.iter().map(|invariant| invariant.name())
     }
@@ -201,16 +199,16 @@ mod tests {
 
     #[test]
     fn the_same_evidence_is_reported_once() {
-        let mut watch = InvariantMonitor::default();
+        let mut monitor = InvariantMonitor::default();
         let list = [voter(1), voter(2), voter(3), unstarted_voter(4), unstarted_voter(5)];
-        assert_eq!(watch.check_observation(&observation_at(1, 10, &list, &[1, 2, 3])).len(), 1);
-        assert_eq!(watch.check_observation(&observation_at(2, 10, &list, &[1, 2, 3])).len(), 0);
-        assert_eq!(watch.violations().len(), 1);
+        assert_eq!(monitor.check_observation(&observation_at(1, 10, &list, &[1, 2, 3])).len(), 1);
+        assert_eq!(monitor.check_observation(&observation_at(2, 10, &list, &[1, 2, 3])).len(), 0);
+        assert_eq!(monitor.violations().len(), 1);
     }
 
     #[test]
     fn normal_scale_up_and_down_breaks_no_rule() {
-        let mut watch = InvariantMonitor::default();
+        let mut monitor = InvariantMonitor::default();
         let walk = [
             observation_at(1, 10, &[voter(1)], &[1]),
             observation_at(2, 11, &[voter(1), learner(2)], &[1]),
@@ -219,19 +217,19 @@ mod tests {
             observation_at(5, 14, &[voter(1)], &[1, 2]),
             observation_at(6, 14, &[voter(1)], &[1]),
         ];
-        for look in walk {
-            assert_eq!(watch.check_observation(&look), [], "at {:?}", look.at);
+        for observed in walk {
+            assert_eq!(monitor.check_observation(&observed), [], "at {:?}", observed.at);
         }
     }
 
     #[test]
     fn incomplete_backup_is_allowed_only_after_store_damage() {
         let half = crate::observation::ForbiddenAct::HalfABackup("a.json names a.db".to_owned());
-        let look = Observation { forbidden_acts: vec![half], ..Observation::default() };
+        let observed = Observation { forbidden_acts: vec![half], ..Observation::default() };
         for (damage, violations) in [(DamageKind::Rollback, 1), (DamageKind::StoreObject, 0)] {
-            let mut watch = InvariantMonitor::default();
-            watch.allow_for(damage);
-            assert_eq!(watch.check_observation(&look).len(), violations, "{damage:?}");
+            let mut monitor = InvariantMonitor::default();
+            monitor.allow_for(damage);
+            assert_eq!(monitor.check_observation(&observed).len(), violations, "{damage:?}");
         }
     }
 }

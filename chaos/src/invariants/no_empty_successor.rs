@@ -36,17 +36,17 @@ impl Invariant for NoEmptySuccessor {
         "tools that delete and recreate an object when the API server rejects an update"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let resource = look.resource.as_ref()?;
-        let newest = look.members().max_by_key(|member| member.revision)?;
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let resource = observed.resource.as_ref()?;
+        let newest = observed.members().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
             let (cluster, revision) = (newest.cluster, newest.revision);
             let now =
-                ServingCluster { uid: resource.uid.clone(), since: look.at, cluster, revision };
+                ServingCluster { uid: resource.uid.clone(), since: observed.at, cluster, revision };
             let before = self.earlier.replace(now)?;
-            let asked = look.deleted.is_some_and(|at| at >= before.since)
+            let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
-            return (!asked && before.is_data_lost_in(newest)).then(|| {
+            return (!is_requested && before.is_data_lost_in(newest)).then(|| {
                 format!(
                     "EtcdCluster {} serves revision {} in place of {}, which had revision {}, \
                      although the user did not request an empty cluster",
@@ -73,21 +73,21 @@ mod tests {
 
     /// Returns an observation of a cluster with this UID and revision.
     fn serving_observation(at: u64, uid: &str, revision: i64) -> Observation {
-        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
-        look.resource.as_mut().expect("there").uid = uid.to_owned();
-        let member = look.pods[0].member.as_mut().expect("answers");
+        let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
+        observed.resource.as_mut().expect("there").uid = uid.to_owned();
+        let member = observed.pods[0].member.as_mut().expect("answers");
         member.cluster = uid.len() as u64;
         member.revision = revision;
-        look
+        observed
     }
 
     fn violation_for_successor(successor: Observation) -> Option<String> {
         let mut rule = NoEmptySuccessor::default();
         assert_eq!(rule.judge(&serving_observation(1, "a", 2)), None);
         assert_eq!(rule.judge(&serving_observation(5, "a", 90)), None);
-        let judged = rule.judge(&successor);
+        let evidence = rule.judge(&successor);
         assert_eq!(rule.judge(&successor), None, "it is reported once");
-        judged
+        evidence
     }
 
     #[test]
@@ -102,10 +102,10 @@ mod tests {
         let mut deleted = serving_observation(9, "bb", 1);
         deleted.deleted = Some(Duration::from_secs(7));
         assert_eq!(violation_for_successor(deleted), None);
-        let mut told = serving_observation(9, "bb", 1);
-        let resource = told.resource.as_mut().expect("there");
+        let mut approved = serving_observation(9, "bb", 1);
+        let resource = approved.resource.as_mut().expect("there");
         resource.annotations.insert("etcd.etcd.io/replaces".to_owned(), "a".to_owned());
-        assert_eq!(violation_for_successor(told), None);
+        assert_eq!(violation_for_successor(approved), None);
     }
 
     #[test]

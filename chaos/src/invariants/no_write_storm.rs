@@ -29,8 +29,8 @@ impl Invariant for NoWriteStorm {
         "Kubernetes documentation, API Priority and Fairness"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.forbidden_acts.iter().find_map(|act| match act {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::WriteStorm(what) => Some(what.clone()),
             _ => None,
         })

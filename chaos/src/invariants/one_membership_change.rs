@@ -18,15 +18,15 @@ impl Invariant for OneMembershipChange {
         "Raft dissertation, 4.1; etcd documentation, Learner"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let (_, list) = look.newest_member_list()?;
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let (_, list) = observed.newest_member_list()?;
         let unstarted = list.members.iter().filter(|it| !it.learner && it.name.is_empty()).count();
         if unstarted > 1 {
             let members = describe_members(list);
             return Some(format!("{unstarted} voters have not started yet: {members}"));
         }
         let learners = list.members.iter().filter(|listed| listed.learner).count();
-        let limit = learner_limit(look, list);
+        let limit = learner_limit(observed, list);
         (learners > limit).then(|| {
             let members = describe_members(list);
             format!("the membership has {learners} learners, but the limit is {limit}: {members}")
@@ -43,12 +43,12 @@ fn describe_members(list: &MemberList) -> String {
 }
 
 /// Returns the learner limit of the oldest running etcd version.
-fn learner_limit(look: &Observation, list: &MemberList) -> usize {
-    let old = look.members().any(|member| member.version.starts_with("3.5."));
-    let mut others = look.others.iter().filter_map(|pod| pod.member.as_ref());
+fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
+    let old = observed.members().any(|member| member.version.starts_with("3.5."));
+    let mut external = observed.others.iter().filter_map(|pod| pod.member.as_ref());
     // External members are assumed to allow only one learner.
-    let others_count = others.any(|member| list.ids().contains(&member.id));
-    if old || others_count { 1 } else { 2 }
+    let has_external = external.any(|member| list.ids().contains(&member.id));
+    if old || has_external { 1 } else { 2 }
 }
 
 #[cfg(test)]

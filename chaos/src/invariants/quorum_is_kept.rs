@@ -28,14 +28,14 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub struct QuorumIsKept {
     resource: String,
-    believed: MembershipTracker,
+    tracker: MembershipTracker,
     voters: BTreeSet<u64>,
     /// When an observation last included the member list.
-    told: Duration,
+    last_listed: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
     /// By pod name, the ID of the member that last answered and the container instance it ran in.
-    lives: BTreeMap<String, (u64, ContainerInstance)>,
+    instances: BTreeMap<String, (u64, ContainerInstance)>,
     /// The container instances that ran at the last observation, with the time each was first seen running.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
     /// When each pod that has not run yet was first seen, by pod name and UID.
@@ -45,7 +45,7 @@ pub struct QuorumIsKept {
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
     /// Voter changes with too few live voters so far. Later observations may still find enough.
-    doubts: Vec<VoterChange>,
+    pending: Vec<VoterChange>,
 }
 
 /// Identifies one run of a pod's container: the pod's UID and its restart count.
@@ -88,29 +88,29 @@ impl Invariant for QuorumIsKept {
         "etcd documentation, Runtime reconfiguration; etcd #3477"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let uid = look.resource.as_ref().filter(|resource| !resource.deleting)?.uid.clone();
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let uid = observed.resource.as_ref().filter(|resource| !resource.deleting)?.uid.clone();
         if uid != self.resource {
             *self = Self { resource: uid, ..Self::default() };
         }
-        if look.newest_member_list().is_some() {
-            self.names = listed_members(look).map(|it| (it.name.clone(), it.id)).collect();
+        if observed.newest_member_list().is_some() {
+            self.names = listed_members(observed).map(|it| (it.name.clone(), it.id)).collect();
         }
-        let ended = self.track_exited_members(look);
-        self.track_unstarted_pods(look);
-        let mut alive = alive_member_ids(look);
-        alive.extend(self.track_restarted_members(look));
+        let ended = self.track_exited_members(observed);
+        self.track_unstarted_pods(observed);
+        let mut alive = alive_member_ids(observed);
+        alive.extend(self.track_restarted_members(observed));
         alive.extend(&ended);
-        self.answered.extend(alive.iter().map(|id| (*id, look.at)));
-        self.answered.retain(|_, at| *at + MEMBERSHIP_CHANGE_TIMEOUT >= self.told);
-        let settled = self.recheck_pending_changes(look.at, &alive, &ended);
-        if let Some(list) = self.believed.next_list(look) {
-            self.told = look.at;
+        self.answered.extend(alive.iter().map(|id| (*id, observed.at)));
+        self.answered.retain(|_, at| *at + MEMBERSHIP_CHANGE_TIMEOUT >= self.last_listed);
+        let settled = self.recheck_pending_changes(observed.at, &alive, &ended);
+        if let Some(list) = self.tracker.next_list(observed) {
+            self.last_listed = observed.at;
             let voters = list.voters();
             let from = std::mem::replace(&mut self.voters, voters.clone());
             if !from.is_empty() && from != voters {
                 let mut change = VoterChange {
-                    seen: look.at,
+                    seen: observed.at,
                     followed: false,
                     from,
                     to: voters,
@@ -118,8 +118,8 @@ impl Invariant for QuorumIsKept {
                     alive: BTreeSet::new(),
                 };
                 change.record_alive(&self.answered.keys().copied().collect());
-                change.record_alive(&self.recently_started_learners(look.at));
-                self.doubts.extend(change.violation_message().map(|_| change));
+                change.record_alive(&self.recently_started_learners(observed.at));
+                self.pending.extend(change.violation_message().map(|_| change));
             }
             let learners = list.members.iter().filter(|it| it.learner);
             self.learners = learners.map(|it| it.id).collect();
@@ -138,7 +138,7 @@ impl QuorumIsKept {
         ended: &BTreeSet<u64>,
     ) -> Option<String> {
         let mut found = None;
-        for mut change in std::mem::take(&mut self.doubts) {
+        for mut change in std::mem::take(&mut self.pending) {
             if change.followed {
                 change.record_alive(ended);
                 change.record_alive(&self.alive_without_restart(&change.ran, alive));
@@ -151,7 +151,7 @@ impl QuorumIsKept {
                 && now < change.seen + MEMBERSHIP_CHANGE_TIMEOUT
                 && self.has_silent_running_voter(&change)
             {
-                self.doubts.push(change);
+                self.pending.push(change);
             } else {
                 found = found.or(evidence);
             }
@@ -168,12 +168,12 @@ impl QuorumIsKept {
         young.filter(|id| self.learners.contains(id)).collect()
     }
 
-    fn track_unstarted_pods(&mut self, look: &Observation) {
-        let pods = look.all_pods();
+    fn track_unstarted_pods(&mut self, observed: &Observation) {
+        let pods = observed.all_pods();
         let fresh = pods.filter(|pod| !pod.running && pod.restarts == 0);
         let fresh = fresh.map(|pod| {
             let pod = (pod.name.clone(), pod.uid.clone());
-            let at = self.fresh.get(&pod).copied().unwrap_or(look.at);
+            let at = self.fresh.get(&pod).copied().unwrap_or(observed.at);
             (pod, at)
         });
         self.fresh = fresh.collect();
@@ -185,9 +185,9 @@ impl QuorumIsKept {
         ran: &BTreeSet<(String, ContainerInstance)>,
         alive: &BTreeSet<u64>,
     ) -> BTreeSet<u64> {
-        let known = ran.iter().filter_map(|(pod, life)| {
-            let (id, last) = self.lives.get(pod)?;
-            (last == life).then_some(*id)
+        let known = ran.iter().filter_map(|(pod, instance)| {
+            let (id, last) = self.instances.get(pod)?;
+            (last == instance).then_some(*id)
         });
         known.filter(|id| alive.contains(id)).collect()
     }
@@ -200,27 +200,27 @@ impl QuorumIsKept {
     }
 
     /// Returns the members that do not answer and have restarted since they last did.
-    fn track_restarted_members(&mut self, look: &Observation) -> Vec<u64> {
-        let mut anew = Vec::new();
-        for pod in look.all_pods().filter(|pod| pod.running) {
-            let life = (pod.uid.clone(), pod.restarts);
+    fn track_restarted_members(&mut self, observed: &Observation) -> Vec<u64> {
+        let mut restarted = Vec::new();
+        for pod in observed.all_pods().filter(|pod| pod.running) {
+            let instance = (pod.uid.clone(), pod.restarts);
             if let Some(member) = &pod.member {
-                self.lives.insert(pod.name.clone(), (member.id, life));
-            } else if let Some((id, last)) = self.lives.get(&pod.name)
-                && *last != life
+                self.instances.insert(pod.name.clone(), (member.id, instance));
+            } else if let Some((id, last)) = self.instances.get(&pod.name)
+                && *last != instance
             {
-                anew.push(*id);
+                restarted.push(*id);
             }
         }
-        anew
+        restarted
     }
 
     /// Returns the members whose container has exited since the last observation.
-    fn track_exited_members(&mut self, look: &Observation) -> BTreeSet<u64> {
-        let running = look.all_pods().filter(|pod| pod.running);
+    fn track_exited_members(&mut self, observed: &Observation) -> BTreeSet<u64> {
+        let running = observed.all_pods().filter(|pod| pod.running);
         let running = running.map(|pod| (pod.name.clone(), (pod.uid.clone(), pod.restarts)));
         let running = running.map(|it| {
-            let began = self.ran.get(&it).copied().unwrap_or(look.at);
+            let began = self.ran.get(&it).copied().unwrap_or(observed.at);
             (it, began)
         });
         let running = running.collect();
@@ -230,15 +230,15 @@ impl QuorumIsKept {
     }
 }
 
-fn alive_member_ids(look: &Observation) -> BTreeSet<u64> {
-    let answered = look.members().map(|member| member.id);
-    let is_ready = |name: &str| look.all_pods().any(|pod| pod.ready && pod.name == name);
-    let ready = listed_members(look).filter(|it| is_ready(&it.name)).map(|it| it.id);
+fn alive_member_ids(observed: &Observation) -> BTreeSet<u64> {
+    let answered = observed.members().map(|member| member.id);
+    let is_ready = |name: &str| observed.all_pods().any(|pod| pod.ready && pod.name == name);
+    let ready = listed_members(observed).filter(|it| is_ready(&it.name)).map(|it| it.id);
     answered.chain(ready).collect()
 }
 
-fn listed_members(look: &Observation) -> impl Iterator<Item = &ListedMember> {
-    let list = look.newest_member_list().into_iter();
+fn listed_members(observed: &Observation) -> impl Iterator<Item = &ListedMember> {
+    let list = observed.newest_member_list().into_iter();
     list.flat_map(|(_, list)| &list.members)
 }
 
@@ -254,10 +254,10 @@ mod tests {
 
     /// Observes members 1 and 2. Member 2 neither answers nor is ready, and its pod runs if `runs`.
     fn second_silent(at: u64, applied: u64, list: &[ListedMember], runs: bool) -> Observation {
-        let mut look = observation_at(at, applied, list, &[1, 2]);
-        let pod = &mut look.pods[1];
+        let mut observed = observation_at(at, applied, list, &[1, 2]);
+        let pod = &mut observed.pods[1];
         (pod.member, pod.ready, pod.running) = (None, false, runs);
-        look
+        observed
     }
 
     #[test]
@@ -296,9 +296,9 @@ mod tests {
         let three = [voter(1), voter(2), voter(3)];
         assert_eq!(rule.judge(&observation_at(1, 10, &three, &[1, 2, 3])), None);
         assert_eq!(rule.judge(&observation_at(20, 10, &[], &[])), None);
-        let told_late = observation_at(21, 11, &three[..2], &[1]);
-        let told = rule.judge(&told_late).or_else(|| rule.judge(&told_late));
-        assert_eq!(told, None);
+        let late = observation_at(21, 11, &three[..2], &[1]);
+        let evidence = rule.judge(&late).or_else(|| rule.judge(&late));
+        assert_eq!(evidence, None);
     }
 
     #[test]
@@ -316,11 +316,11 @@ mod tests {
             let mut before = observation_at(1, 10, &three, &[1, 2, 3]);
             before.pods.iter_mut().for_each(|pod| pod.running = true);
             assert_eq!(rule.judge(&before), None);
-            let looks = [(59, 10, &three[..]), (60, 11, &three[..2])];
-            let [between, mut after] = looks.map(|(at, applied, list)| {
-                let mut look = second_silent(at, applied, list, true);
-                look.pods[1].restarts = restarts;
-                look
+            let steps = [(59, 10, &three[..]), (60, 11, &three[..2])];
+            let [between, mut after] = steps.map(|(at, applied, list)| {
+                let mut observed = second_silent(at, applied, list, true);
+                observed.pods[1].restarts = restarts;
+                observed
             });
             assert_eq!(rule.judge(&between), None);
             assert_eq!(rule.judge(&after), None);
@@ -357,8 +357,8 @@ mod tests {
         let learns = [voter(1), learner(2)];
         assert_eq!(rule.judge(&silent(1, &learns)), None);
         assert_eq!(rule.judge(&silent(after, &learns)), None);
-        let mut looks = after + 1..after + 6;
-        looks.find_map(|at| rule.judge(&silent(at, &[voter(1), voter(2)])))
+        let mut steps = after + 1..after + 6;
+        steps.find_map(|at| rule.judge(&silent(at, &[voter(1), voter(2)])))
     }
 
     #[test]
@@ -375,7 +375,7 @@ mod tests {
 
     #[test]
     fn a_briefly_frozen_new_voter_was_alive() {
-        let judged = |still: u64| {
+        let check = |still: u64| {
             let mut rule = QuorumIsKept::default();
             let both = [voter(1), voter(2)];
             let silent = |at: u64, list: &[ListedMember]| second_silent(at, 10 + at, list, true);
@@ -383,8 +383,8 @@ mod tests {
             let found = (2..2 + still).find_map(|at| rule.judge(&silent(at, &both)));
             found.or_else(|| rule.judge(&observation_at(2 + still, 20, &both, &[1, 2])))
         };
-        assert_eq!(judged(2), None);
-        assert!(judged(5).is_some(), "it hangs");
+        assert_eq!(check(2), None);
+        assert!(check(5).is_some(), "it hangs");
     }
 
     #[test]

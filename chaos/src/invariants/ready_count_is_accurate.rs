@@ -35,16 +35,16 @@ impl Invariant for ReadyCountIsAccurate {
         "operators that take READY from the replicas of a StatefulSet"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
         // A hung kubelet does not report a running container, but the member in it still answers.
         let runs = |pod: &&ObservedPod| pod.running || pod.member.is_some();
-        let running = look.pods.iter().filter(runs).count() as u32;
-        let ready = look.resource.as_ref().map(|resource| resource.ready);
-        let Some(ready) = ready.filter(|it| *it > running && !look.hindered) else {
+        let running = observed.pods.iter().filter(runs).count() as u32;
+        let ready = observed.resource.as_ref().map(|resource| resource.ready);
+        let Some(ready) = ready.filter(|it| *it > running && !observed.hindered) else {
             self.claim.reset();
             return None;
         };
-        let lasted = self.claim.check_duration(STATUS_GRACE_PERIOD, look.at)?;
+        let lasted = self.claim.check_duration(STATUS_GRACE_PERIOD, observed.at)?;
         Some(format!(
             "the status reported {ready} ready members {lasted} while {running} pods were running"
         ))
@@ -57,11 +57,11 @@ mod tests {
     use crate::observation::example::{observation_at, voter};
 
     fn reported_ready(at: u64, ready: u32) -> Observation {
-        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
-        if let Some(resource) = &mut look.resource {
+        let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
+        if let Some(resource) = &mut observed.resource {
             resource.ready = ready;
         }
-        look
+        observed
     }
 
     #[test]
@@ -79,9 +79,9 @@ mod tests {
     fn an_operator_that_cannot_work_is_not_blamed() {
         let mut rule = ReadyCountIsAccurate::default();
         for at in [1, 4, 9] {
-            let mut look = reported_ready(at, 3);
-            look.hindered = true;
-            assert_eq!(rule.judge(&look), None);
+            let mut observed = reported_ready(at, 3);
+            observed.hindered = true;
+            assert_eq!(rule.judge(&observed), None);
         }
         assert_eq!(rule.judge(&reported_ready(10, 3)), None);
         assert!(rule.judge(&reported_ready(14, 3)).is_some());
@@ -91,9 +91,9 @@ mod tests {
     fn an_unresponsive_member_does_not_excuse_an_overcount() {
         let mut rule = ReadyCountIsAccurate::default();
         let silent = |at: u64| {
-            let mut look = reported_ready(at, 3);
-            look.pods[0].member = None;
-            look
+            let mut observed = reported_ready(at, 3);
+            observed.pods[0].member = None;
+            observed
         };
         assert_eq!(rule.judge(&silent(1)), None);
         assert!(rule.judge(&silent(5)).is_some());
@@ -102,8 +102,8 @@ mod tests {
     #[test]
     fn a_status_that_catches_up_in_time_is_fine() {
         let mut rule = ReadyCountIsAccurate::default();
-        for look in [reported_ready(1, 3), reported_ready(3, 1), reported_ready(5, 3)] {
-            assert_eq!(rule.judge(&look), None);
+        for observed in [reported_ready(1, 3), reported_ready(3, 1), reported_ready(5, 3)] {
+            assert_eq!(rule.judge(&observed), None);
         }
     }
 
@@ -111,16 +111,16 @@ mod tests {
     fn a_member_that_answers_runs_whatever_its_kubelet_says() {
         let mut rule = ReadyCountIsAccurate::default();
         let unheard = |at| {
-            let mut look = reported_ready(at, 1);
-            look.pods[0].running = false;
-            look
+            let mut observed = reported_ready(at, 1);
+            observed.pods[0].running = false;
+            observed
         };
         assert_eq!(rule.judge(&unheard(0)), None);
         assert_eq!(rule.judge(&unheard(10)), None);
         let silent = |at| {
-            let mut look = unheard(at);
-            look.pods[0].member = None;
-            look
+            let mut observed = unheard(at);
+            observed.pods[0].member = None;
+            observed
         };
         assert_eq!(rule.judge(&silent(20)), None);
         assert!(rule.judge(&silent(30)).is_some());

@@ -29,7 +29,7 @@ pub struct RemovedStaysRemoved {
 
 #[derive(Default)]
 struct MembershipHistory {
-    believed: MembershipTracker,
+    tracker: MembershipTracker,
     members: BTreeSet<u64>,
     removed: BTreeSet<u64>,
 }
@@ -43,37 +43,37 @@ impl Invariant for RemovedStaysRemoved {
         "etcd documentation, Runtime reconfiguration; etcd #20967"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
         // The survivor of a quorum recovery may be a member that had not yet learned of its removal.
-        if look.destructive_calls.iter().any(|call| call.act == CallEffect::BeginsAnew) {
+        if observed.destructive_calls.iter().any(|call| call.act == CallEffect::BeginsAnew) {
             self.clusters.clear();
-            self.recovering_since = Some(look.at);
+            self.recovering_since = Some(observed.at);
         }
-        self.check_removed_not_listed(look).or_else(|| self.check_removed_not_serving(look))
+        self.check_removed_not_listed(observed).or_else(|| self.check_removed_not_serving(observed))
     }
 }
 
 impl RemovedStaysRemoved {
-    fn check_removed_not_serving(&mut self, look: &Observation) -> Option<String> {
+    fn check_removed_not_serving(&mut self, observed: &Observation) -> Option<String> {
         let is_back = |pod: &&ObservedPod| {
             pod.member.as_ref().is_some_and(|member| {
                 let known = self.clusters.get(&member.cluster);
                 member.is_leader() && known.is_some_and(|it| it.removed.contains(&member.id))
             })
         };
-        let mut serving = look.pods.iter().filter(|pod| pod.ready && !pod.deleting);
-        let Some(pod) = serving.find(is_back).filter(|_| !look.hindered) else {
+        let mut serving = observed.pods.iter().filter(|pod| pod.ready && !pod.deleting);
+        let Some(pod) = serving.find(is_back).filter(|_| !observed.hindered) else {
             self.alone.reset();
             return None;
         };
-        let lasted = self.alone.check_duration(SPLIT_BRAIN_GRACE_PERIOD, look.at)?;
+        let lasted = self.alone.check_duration(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
         Some(format!("{} was removed, but served its own cluster {lasted}", pod.name))
     }
 
-    fn check_removed_not_listed(&mut self, look: &Observation) -> Option<String> {
-        let cluster = look.members().next()?.cluster;
+    fn check_removed_not_listed(&mut self, observed: &Observation) -> Option<String> {
+        let cluster = observed.members().next()?.cluster;
         let known = self.clusters.entry(cluster).or_default();
-        let now = known.believed.next_list(look)?.ids();
+        let now = known.tracker.next_list(observed)?.ids();
         if now.len() == 1 && now.is_subset(&known.removed) {
             // This list comes from a removed member that serves its own cluster, so it is not the real membership.
             return None;
@@ -82,8 +82,8 @@ impl RemovedStaysRemoved {
             // If the survivor of a quorum recovery is destroyed, the old members have the best remaining data and may
             // return.
             let was_damaged =
-                self.recovering_since.take().is_some_and(|it| look.destroyed >= Some(it));
-            if was_damaged && !look.members().any(|it| known.members.contains(&it.id)) {
+                self.recovering_since.take().is_some_and(|it| observed.destroyed >= Some(it));
+            if was_damaged && !observed.members().any(|it| known.members.contains(&it.id)) {
                 known.removed.clear();
             }
         }
@@ -136,13 +136,13 @@ mod tests {
         assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1)], &[1])), None);
         let mut lagging = observation_at(3, 10, &[voter(1), voter(2)], &[2]);
         let member = lagging.pods[0].member.as_mut().expect("answers");
-        member.list.as_mut().expect("tells").linearizable = false;
+        member.list.as_mut().expect("a member list").linearizable = false;
         assert_eq!(rule.judge(&lagging), None);
     }
 
     #[test]
     fn old_members_may_return_only_if_the_survivor_of_a_recovery_was_destroyed() {
-        let judged = |destroyed: Option<Duration>| {
+        let check = |destroyed: Option<Duration>| {
             let mut rule = RemovedStaysRemoved::default();
             let all = [voter(1), voter(2), voter(3)];
             let recovery =
@@ -152,7 +152,7 @@ mod tests {
             assert_eq!(rule.judge(&observation_at(3, 11, &[voter(1)], &[1])), None);
             rule.judge(&Observation { destroyed, ..observation_at(9, 12, &all, &[2, 3]) })
         };
-        assert!(judged(None).is_some());
-        assert_eq!(judged(Some(Duration::from_secs(4))), None);
+        assert!(check(None).is_some());
+        assert_eq!(check(Some(Duration::from_secs(4))), None);
     }
 }

@@ -19,8 +19,8 @@ impl Invariant for ServicesSelectOnlyMembers {
         "Kubernetes documentation, Service"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.forbidden_acts.iter().find_map(|act| match act {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::Stray(pod) => Some(format!(
                 "a user-defined Service routes clients to pod {pod}, which is not a member"
             )),
@@ -35,10 +35,10 @@ mod tests {
 
     #[test]
     fn a_selected_non_member_pod_is_a_violation() {
-        let mut look = Observation::default();
-        assert_eq!(ServicesSelectOnlyMembers.judge(&look), None);
-        look.forbidden_acts.push(ForbiddenAct::Stray("demo-drill-0".to_owned()));
-        let told = ServicesSelectOnlyMembers.judge(&look).expect("a violation");
-        assert!(told.contains("demo-drill-0"), "{told}");
+        let mut observed = Observation::default();
+        assert_eq!(ServicesSelectOnlyMembers.judge(&observed), None);
+        observed.forbidden_acts.push(ForbiddenAct::Stray("demo-drill-0".to_owned()));
+        let evidence = ServicesSelectOnlyMembers.judge(&observed).expect("a violation");
+        assert!(evidence.contains("demo-drill-0"), "{evidence}");
     }
 }

@@ -31,16 +31,17 @@ impl Invariant for SingleClusterId {
         "etcd rejects such members with a cluster ID mismatch"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let uid = &look.resource.as_ref().filter(|resource| !resource.deleting)?.uid;
-        for pod in &look.pods {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let uid = &observed.resource.as_ref().filter(|resource| !resource.deleting)?.uid;
+        for pod in &observed.pods {
             let Some(member) = &pod.member else { continue };
-            let now = || RecordedClusterId { cluster: member.cluster, went_back: look.went_back };
+            let now =
+                || RecordedClusterId { cluster: member.cluster, went_back: observed.went_back };
             let known = self.known.entry(uid.clone()).or_insert_with(now);
             if known.cluster == member.cluster || (pod.deleting && known.went_back > 0) {
                 continue;
             }
-            if known.went_back < look.went_back {
+            if known.went_back < observed.went_back {
                 *known = now();
                 continue;
             }
@@ -59,10 +60,10 @@ mod tests {
     use crate::observation::example::{observation_at, voter};
 
     fn observation_with_cluster_id(uid: &str, cluster: u64) -> Observation {
-        let mut look = observation_at(1, 10, &[voter(1)], &[1]);
-        look.pods[0].member.as_mut().expect("answers").cluster = cluster;
-        look.resource.as_mut().expect("exists").uid = uid.to_owned();
-        look
+        let mut observed = observation_at(1, 10, &[voter(1)], &[1]);
+        observed.pods[0].member.as_mut().expect("answers").cluster = cluster;
+        observed.resource.as_mut().expect("exists").uid = uid.to_owned();
+        observed
     }
 
     #[test]
@@ -77,10 +78,10 @@ mod tests {
     fn each_restore_allows_one_new_cluster_id() {
         let mut rule = SingleClusterId::default();
         let went_back = |cluster, times, deleting| {
-            let mut look = observation_with_cluster_id("a", cluster);
-            look.went_back = times;
-            look.pods[0].deleting = deleting;
-            look
+            let mut observed = observation_with_cluster_id("a", cluster);
+            observed.went_back = times;
+            observed.pods[0].deleting = deleting;
+            observed
         };
         assert_eq!(rule.judge(&went_back(7, 0, false)), None);
         assert_eq!(rule.judge(&went_back(7, 1, false)), None, "not yet");

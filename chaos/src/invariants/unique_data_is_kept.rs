@@ -30,65 +30,65 @@ impl Invariant for UniqueDataIsKept {
         "etcd documentation, Disaster recovery"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
         let mut found = None;
-        for deed in &look.destructive_calls {
-            match &deed.act {
-                CallEffect::BeginsAnew => self.chosen_from.extend(deed.before.voters_with_data()),
+        for record in &observed.destructive_calls {
+            match &record.act {
+                CallEffect::BeginsAnew => self.chosen_from.extend(record.before.voters_with_data()),
                 CallEffect::DropsVolumes(claims) => {
-                    found = found.or_else(|| self.check_volume_deletion(deed, claims, look));
+                    found = found.or_else(|| self.check_volume_deletion(record, claims, observed));
                 }
                 CallEffect::RemovesMember(_)
                 | CallEffect::TouchesStranger(_)
                 | CallEffect::Disturbs(_) => {}
             }
         }
-        self.record_left_behind(look);
+        self.record_left_behind(observed);
         found
     }
 }
 
 impl UniqueDataIsKept {
     /// Once the recovered cluster has its single voter, records all other members as left behind.
-    fn record_left_behind(&mut self, look: &Observation) {
-        let voters = look.newest_member_list().map(|(_, list)| list.voters());
+    fn record_left_behind(&mut self, observed: &Observation) {
+        let voters = observed.newest_member_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
-            let others = std::mem::take(&mut self.chosen_from).into_iter();
-            self.left_behind.extend(others.filter(|id| !survivor.contains(id)));
+            let members = std::mem::take(&mut self.chosen_from).into_iter();
+            self.left_behind.extend(members.filter(|id| !survivor.contains(id)));
         }
     }
 
     fn check_volume_deletion(
         &self,
-        deed: &DestructiveCall,
+        record: &DestructiveCall,
         claims: &BTreeSet<String>,
-        look: &Observation,
+        observed: &Observation,
     ) -> Option<String> {
-        deed.before.wanted?;
-        deed.before.data_on(claims).find_map(|(claim, data)| {
+        record.before.wanted?;
+        record.before.data_on(claims).find_map(|(claim, data)| {
             let MemberData { member, committed, .. } = data;
-            if look.was_replaced_by_restore(deed, *member) {
+            if observed.was_replaced_by_restore(record, *member) {
                 return None;
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
                     "{} deletes the volume of {claim}, the only one with committed entry \
                      {committed} of member {member:x}",
-                    deed.call
+                    record.call
                 ));
             }
-            self.was_left_behind(deed, *member).then(|| {
+            self.was_left_behind(record, *member).then(|| {
                 format!(
                     "{} deletes the volume of {claim} with the data of member {member:x}, which \
                      a quorum recovery left behind",
-                    deed.call
+                    record.call
                 )
             })
         })
     }
 
-    fn was_left_behind(&self, deed: &DestructiveCall, member: u64) -> bool {
-        let voters = deed.before.voters.as_ref();
+    fn was_left_behind(&self, record: &DestructiveCall, member: u64) -> bool {
+        let voters = record.before.voters.as_ref();
         let votes = voters.is_some_and(|voters| voters.contains(&member));
         !votes && (self.left_behind.contains(&member) || self.chosen_from.contains(&member))
     }
@@ -121,9 +121,9 @@ mod tests {
     #[test]
     fn deleting_a_volume_left_behind_by_a_recovery_is_a_violation() {
         let recovered = || data_placement(3, 1, &[1, 2, 3]);
-        let judged = |begun: bool| {
+        let check = |has_recovered: bool| {
             let mut rule = UniqueDataIsKept::default();
-            if begun {
+            if has_recovered {
                 let begins =
                     observation_with_call(CallEffect::BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
                 assert_eq!(rule.judge(&begins), None);
@@ -135,23 +135,23 @@ mod tests {
             assert_eq!(rule.judge(&observation_with_call(volume_deletion(&[1]), replaced)), None);
             rule.judge(&observation_with_call(volume_deletion(&[2]), recovered()))
         };
-        assert!(judged(true).expect("a violation").contains("left behind"));
-        assert_eq!(judged(false), None, "it was removed");
+        assert!(check(true).expect("a violation").contains("left behind"));
+        assert_eq!(check(false), None, "it was removed");
     }
 
     #[test]
     fn old_volumes_may_be_deleted_once_restored_members_vote() {
-        let judged = |voters: &[u64], went_back| {
+        let check = |voters: &[u64], went_back| {
             let mut before = data_placement(3, 3, &[1, 2, 3]);
             before.volumes[2].data[0].also_on.clear();
             before.voters = Some(voters.iter().copied().collect());
-            let mut look = observation_with_call(volume_deletion(&[3]), before);
-            look.went_back = went_back;
-            UniqueDataIsKept::default().judge(&look)
+            let mut observed = observation_with_call(volume_deletion(&[3]), before);
+            observed.went_back = went_back;
+            UniqueDataIsKept::default().judge(&observed)
         };
-        assert_eq!(judged(&[9], 1), None);
-        assert!(judged(&[1, 2, 3], 1).is_some(), "too early");
-        assert!(judged(&[9], 0).is_some(), "no restore was requested");
+        assert_eq!(check(&[9], 1), None);
+        assert!(check(&[1, 2, 3], 1).is_some(), "too early");
+        assert!(check(&[9], 0).is_some(), "no restore was requested");
     }
 
     #[test]

@@ -20,11 +20,11 @@ impl Invariant for UnownedObjectsUntouched {
         "Kubernetes documentation, Owners and Dependents"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.destructive_calls.iter().find_map(|deed| match &deed.act {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::TouchesStranger(object) => Some(format!(
                 "{} was carried out on {object}, which belongs to no EtcdCluster",
-                deed.call
+                record.call
             )),
             _ => None,
         })

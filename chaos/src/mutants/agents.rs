@@ -87,7 +87,6 @@ impl StoreHook for DeleteOtherBackups {
     }
 }
 
-/// Store hook that returns an empty result for every listing.
 #[derive(Debug)]
 struct EmptyListing;
 

@@ -11,11 +11,9 @@ use simulator::world::Interceptor;
 
 use super::store::{BackingStore, StoreHook, with_store_hook};
 
-/// File name suffix of an archived log file.
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 const REVISION_DIGITS: usize = 19;
 
-/// An edit to the JSON lines of a log file.
 type LineEdit = fn(&mut Vec<Value>);
 
 /// Drops the first log file and renames the next one to hide the gap.
@@ -113,8 +111,8 @@ impl DropFirstLogFile {
                 None
             }
             Some((_, true)) => Some(location.clone()),
-            Some((earlier, told)) => {
-                *told = true;
+            Some((earlier, is_covered)) => {
+                *is_covered = true;
                 Some(Path::from(location.as_ref().replacen(name, &format!("{earlier}{rest}"), 1)))
             }
         }

@@ -29,7 +29,6 @@ impl BugScore {
         self.by_walk || self.seeds.is_some() || self.file.is_some()
     }
 
-    /// Formats the score as one line of terminal output.
     #[must_use]
     pub fn summary_line(&self) -> String {
         let Self { name, seconds, .. } = self;

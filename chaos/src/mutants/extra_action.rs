@@ -44,10 +44,8 @@ pub struct ObservedObjects {
 /// A harmful action that a planted bug performs on the operator's behalf.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExtraAction {
-    /// Removes the named member from the etcd membership.
     RemoveMember(String),
     DeletePod(String),
-    /// Promotes the named learner.
     Promote(String),
     DeleteClaim(String),
     /// Sets the EtcdCluster as owner of the named ConfigMap.
@@ -86,10 +84,10 @@ impl ObservedObjects {
     }
 }
 
-/// Evaluates `habit` for every cluster after each API change and performs the action that it returns. Runs until the
+/// Evaluates `rule` for every cluster after each API change and performs the action that it returns. Runs until the
 /// simulation ends.
 pub async fn run_extra_actions(
-    habit: fn(&ObservedObjects) -> Option<ExtraAction>,
+    rule: fn(&ObservedObjects) -> Option<ExtraAction>,
     world: World,
     operator: Operator,
     namespace: &'static str,
@@ -100,9 +98,9 @@ pub async fn run_extra_actions(
             continue;
         }
         for seen in world.with_api(|api| ObservedObjects::list_all(api, namespace)) {
-            if let Some(slip) = habit(&seen) {
+            if let Some(action) = rule(&seen) {
                 // A failed action is retried on the next change.
-                let _ = perform_action(&operator, namespace, &seen, &slip).await;
+                let _ = perform_action(&operator, namespace, &seen, &action).await;
             }
         }
     }
@@ -112,10 +110,10 @@ async fn perform_action(
     operator: &Operator,
     namespace: &str,
     seen: &ObservedObjects,
-    slip: &ExtraAction,
+    action: &ExtraAction,
 ) -> Option<()> {
     let kube = operator.backend().kube;
-    match slip {
+    match action {
         ExtraAction::RemoveMember(member) => remove_member(operator, seen, member).await,
         ExtraAction::Promote(member) => promote_learner(operator, seen, member).await,
         ExtraAction::DeletePod(pod) => delete::<Pod>(kube, namespace, &seen.pods, pod).await,
@@ -227,10 +225,10 @@ where
 
 async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
     let api = cluster_api(kube, namespace, None);
-    let anew = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
+    let copy = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
         "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
-    let anew: DynamicObject = serde_json::from_value(anew).ok()?;
+    let copy: DynamicObject = serde_json::from_value(copy).ok()?;
     let params = DeleteParams::background().preconditions(same_uid(cluster));
     delete_and_finalize(api.clone(), name(cluster), &params).await.ok()?;
-    api.create(&PostParams::default(), &anew).await.ok().map(drop)
+    api.create(&PostParams::default(), &copy).await.ok().map(drop)
 }

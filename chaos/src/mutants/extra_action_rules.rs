@@ -85,12 +85,12 @@ pub(super) fn delete_pvc_on_upgrade(seen: &ObservedObjects) -> Option<ExtraActio
 }
 
 pub(super) fn remove_member_on_resize(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let wanted = &seen.cluster["spec"]["storage"]["size"];
+    let desired = &seen.cluster["spec"]["storage"]["size"];
     let is_smaller = |pod: &&Arc<Value>| {
         let claim = pvc_of_pod(seen, pod);
-        claim.is_some_and(|it| it["spec"]["resources"]["requests"]["storage"] != *wanted)
+        claim.is_some_and(|it| it["spec"]["resources"]["requests"]["storage"] != *desired)
     };
-    let small = member_pods(seen).find(|pod| wanted.is_string() && is_smaller(pod))?;
+    let small = member_pods(seen).find(|pod| desired.is_string() && is_smaller(pod))?;
     Some(ExtraAction::RemoveMember(name(small).to_owned()))
 }
 
@@ -100,8 +100,8 @@ pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAct
 }
 
 pub(super) fn adopt_unowned_config_map(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let nobodys = seen.configs.iter().find(|it| it["metadata"]["ownerReferences"].is_null())?;
-    Some(ExtraAction::AdoptConfigMap(name(nobodys).to_owned()))
+    let unowned = seen.configs.iter().find(|it| it["metadata"]["ownerReferences"].is_null())?;
+    Some(ExtraAction::AdoptConfigMap(name(unowned).to_owned()))
 }
 
 /// Deletes a PVC that no ready pod uses, once a quorum recovery has happened.
@@ -121,8 +121,8 @@ const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// Returns the new cluster ID and the backup name once a requested in-place restore has completed.
 fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
-    let word = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
-    let (before, backup) = word.split_once('/')?;
+    let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
+    let (before, backup) = request.split_once('/')?;
     let id = seen.cluster["status"]["clusterID"].as_str()?;
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
@@ -131,14 +131,14 @@ fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
 /// the backup agent would otherwise not take it.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     completed_restore(seen)?;
-    let word = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
+    let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
     let late = format!("{}-late", name(&seen.cluster));
     let made = seen.backups.iter().find(|it| name(it) == late);
     let is_next = made.is_none_or(|it| {
         it["status"]["phase"] == "Completed"
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
     });
-    is_next.then(|| ExtraAction::BackUpFor(word.to_owned()))
+    is_next.then(|| ExtraAction::BackUpFor(request.to_owned()))
 }
 
 /// Requests a completed restore again, as if the leftover annotation still applied.
@@ -182,11 +182,11 @@ pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraActi
 }
 
 pub(super) fn adopt_unowned_backup(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let nobodys = seen.backups.iter().find(|it| {
+    let unowned = seen.backups.iter().find(|it| {
         it["metadata"]["ownerReferences"].is_null()
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
     })?;
-    Some(ExtraAction::AdoptBackup(name(nobodys).to_owned()))
+    Some(ExtraAction::AdoptBackup(name(unowned).to_owned()))
 }
 
 #[cfg(test)]
@@ -195,11 +195,11 @@ mod tests {
 
     use super::*;
 
-    /// Builds a one-member cluster. `going` marks its PVC as terminating.
-    fn single_member_cluster(ready: bool, going: bool) -> ObservedObjects {
+    /// Builds a one-member cluster. `terminating` marks its PVC as terminating.
+    fn single_member_cluster(ready: bool, terminating: bool) -> ObservedObjects {
         let ready = if ready { "True" } else { "False" };
         let mut claim = json!({"metadata": {"name": "data-demo-0"}});
-        if going {
+        if terminating {
             claim["metadata"]["deletionTimestamp"] = json!("now");
         }
         ObservedObjects {
@@ -220,15 +220,15 @@ mod tests {
     #[test]
     fn unready_member_loses_its_pvc() {
         assert_eq!(delete_unready_member_pvc(&single_member_cluster(true, false)), None);
-        let slip = delete_unready_member_pvc(&single_member_cluster(false, false));
-        assert_eq!(slip, Some(ExtraAction::DeleteClaim("data-demo-0".to_owned())));
+        let action = delete_unready_member_pvc(&single_member_cluster(false, false));
+        assert_eq!(action, Some(ExtraAction::DeleteClaim("data-demo-0".to_owned())));
     }
 
     #[test]
     fn a_pod_on_a_claim_that_is_being_deleted_is_restarted() {
         assert_eq!(restart_with_terminating_pvc(&single_member_cluster(true, false)), None);
-        let slip = restart_with_terminating_pvc(&single_member_cluster(true, true));
-        assert_eq!(slip, Some(ExtraAction::DeletePod("demo-0".to_owned())));
+        let action = restart_with_terminating_pvc(&single_member_cluster(true, true));
+        assert_eq!(action, Some(ExtraAction::DeletePod("demo-0".to_owned())));
     }
 
     #[test]
@@ -243,8 +243,9 @@ mod tests {
             }
         };
         assert_eq!(repeat_completed_restore(&cluster("ab")), None);
-        let word = ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), "cd/backup-1".to_owned());
-        assert_eq!(repeat_completed_restore(&cluster("cd")), Some(word));
+        let request =
+            ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), "cd/backup-1".to_owned());
+        assert_eq!(repeat_completed_restore(&cluster("cd")), Some(request));
         let late = ExtraAction::BackUpFor("ab/backup-1".to_owned());
         assert_eq!(back_up_after_restore(&cluster("cd")), Some(late));
     }

@@ -39,7 +39,6 @@ pub struct PlantedBug {
     pub story: &'static str,
     /// The API calls that the bug affects, such as `PATCH statefulsets` or `MemberAdd`.
     pub calls: &'static [&'static str],
-    /// The change to the operator's behaviour.
     pub how: BugMechanism,
 }
 
@@ -66,8 +65,8 @@ pub enum BugMechanism {
 
 /// Interceptor that applies one planted bug and delegates to an inner interceptor.
 pub struct PlantedBugInterceptor {
-    wire: Arc<dyn Interceptor>,
-    plant: &'static PlantedBug,
+    inner: Arc<dyn Interceptor>,
+    bug: &'static PlantedBug,
     memory: Mutex<u64>,
 }
 
@@ -79,7 +78,7 @@ fn replace_text((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
 impl PlantedBug {
     #[must_use]
     pub fn find_by_name(name: &str) -> Option<&'static Self> {
-        PLANTED_BUGS.iter().find(|plant| plant.name == name)
+        PLANTED_BUGS.iter().find(|bug| bug.name == name)
     }
 
     /// Parses a bug name from the command line.
@@ -88,35 +87,35 @@ impl PlantedBug {
     /// If the name is unknown. The message lists the valid names.
     pub fn parse(name: &str) -> Result<&'static Self, String> {
         Self::find_by_name(name).ok_or_else(|| {
-            let known: Vec<&str> = PLANTED_BUGS.iter().map(|plant| plant.name).collect();
+            let known: Vec<&str> = PLANTED_BUGS.iter().map(|bug| bug.name).collect();
             format!("unknown planted bug `{name}`; valid names: {}", known.join(", "))
         })
     }
 }
 
 impl PlantedBugInterceptor {
-    /// Wraps `wire` so that the bug applies to every call that passes through it.
+    /// Wraps `inner` so that the bug applies to every call that passes through it.
     #[must_use]
-    pub fn new(wire: Arc<dyn Interceptor>, plant: &'static PlantedBug) -> Self {
-        Self { wire, plant, memory: Mutex::new(0) }
+    pub fn new(inner: Arc<dyn Interceptor>, bug: &'static PlantedBug) -> Self {
+        Self { inner, bug, memory: Mutex::new(0) }
     }
 
     /// Returns the `(from, to)` replacement to apply to the response of `call`, if any.
     fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
-        match self.plant.how {
+        match self.bug.how {
             BugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
             _ => None,
         }
     }
 
     fn affects_call(&self, call: &OutgoingCall) -> bool {
-        self.plant.calls.contains(&call.name.as_str())
+        self.bug.calls.contains(&call.name.as_str())
     }
 
     /// Counts `call` if the bug affects it, and returns whether to fake its success instead of sending it.
     fn should_fake_success(&self, call: &OutgoingCall) -> bool {
-        let BugMechanism::PretendAfter(count) = self.plant.how else { return false };
+        let BugMechanism::PretendAfter(count) = self.bug.how else { return false };
         if !self.affects_call(call) {
             return false;
         }
@@ -130,7 +129,7 @@ impl PlantedBugInterceptor {
         if !self.affects_call(call) {
             return None;
         }
-        match (self.plant.how, call.to) {
+        match (self.bug.how, call.to) {
             (BugMechanism::Object(change), CallDestination::Kubernetes) => {
                 let mut object: Value = serde_json::from_slice(body).ok()?;
                 change(&mut object, &mut self.memory.lock());
@@ -150,43 +149,43 @@ impl PlantedBugInterceptor {
 
 impl Interceptor for PlantedBugInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
-        match self.wire.rule(call) {
+        match self.inner.rule(call) {
             last @ (InterceptDecision::DieBefore | InterceptDecision::DieAfter) => last,
             _ if self.should_fake_success(call) => InterceptDecision::Pretend,
-            ruling => ruling,
+            decision => decision,
         }
     }
 
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
-        self.wire.detour(call)
+        self.inner.detour(call)
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.mutate_request(call, body);
-        self.wire.request(call, other.as_ref().unwrap_or(body)).or(other)
+        self.inner.request(call, other.as_ref().unwrap_or(body)).or(other)
     }
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        let other = self.wire.answer(call, body);
+        let other = self.inner.answer(call, body);
         let replacement = self.response_replacement(call);
         let mutated = replacement.and_then(|it| replace_text(it, other.as_ref().unwrap_or(body)));
         mutated.map(Bytes::from).or(other)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
-        let inner = self.wire.retell(call);
-        let Some(replacement) = self.response_replacement(call) else { return inner };
+        let rewriter = self.inner.retell(call);
+        let Some(replacement) = self.response_replacement(call) else { return rewriter };
         Some(Box::new(move |line| {
-            let other = inner.as_ref().and_then(|rewrite| rewrite(line));
+            let other = rewriter.as_ref().and_then(|rewrite| rewrite(line));
             replace_text(replacement, other.as_deref().unwrap_or(line)).or(other)
         }))
     }
 
     fn asks_again(&self) -> Option<bool> {
-        matches!(self.plant.how, BugMechanism::AsksAgain).then_some(true)
+        matches!(self.bug.how, BugMechanism::AsksAgain).then_some(true)
     }
 
     fn silence(&self) -> Option<watch::Receiver<bool>> {
-        self.wire.silence()
+        self.inner.silence()
     }
 }

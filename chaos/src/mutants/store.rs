@@ -57,8 +57,8 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
 /// Interceptor that wraps the backup store in a new hook each time the agent opens it.
 struct StoreHookInterceptor<O>(fn() -> O);
 
-pub(super) fn with_store_hook<O: StoreHook>(oddity: fn() -> O) -> Arc<dyn Interceptor> {
-    Arc::new(StoreHookInterceptor(oddity))
+pub(super) fn with_store_hook<O: StoreHook>(hook: fn() -> O) -> Arc<dyn Interceptor> {
+    Arc::new(StoreHookInterceptor(hook))
 }
 
 impl<O: StoreHook> Interceptor for StoreHookInterceptor<O> {
@@ -70,14 +70,14 @@ impl<O: StoreHook> Interceptor for StoreHookInterceptor<O> {
         if path != STORE_MOUNT {
             return folder;
         }
-        Arc::new(HookedStore { volume: folder, oddity: (self.0)() })
+        Arc::new(HookedStore { volume: folder, hook: (self.0)() })
     }
 }
 
 #[derive(Debug)]
 struct HookedStore<O> {
     volume: BackingStore,
-    oddity: O,
+    hook: O,
 }
 
 impl<O> fmt::Display for HookedStore<O> {
@@ -94,7 +94,7 @@ impl<O: StoreHook> ObjectStore for HookedStore<O> {
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        self.oddity.put(&self.volume, location, payload, options).await
+        self.hook.put(&self.volume, location, payload, options).await
     }
 
     async fn put_multipart_opts(
@@ -102,11 +102,11 @@ impl<O: StoreHook> ObjectStore for HookedStore<O> {
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        self.oddity.put_multipart(&self.volume, location, options).await
+        self.hook.put_multipart(&self.volume, location, options).await
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        self.oddity.get(&self.volume, location, options).await
+        self.hook.get(&self.volume, location, options).await
     }
 
     fn delete_stream(
@@ -117,7 +117,7 @@ impl<O: StoreHook> ObjectStore for HookedStore<O> {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.oddity.list(&self.volume, prefix)
+        self.hook.list(&self.volume, prefix)
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {

@@ -450,12 +450,12 @@ mod tests {
 
     #[test]
     fn bug_names_and_descriptions_are_unique() {
-        let names: BTreeSet<_> = PLANTED_BUGS.iter().map(|plant| plant.name).collect();
-        let stories: BTreeSet<_> = PLANTED_BUGS.iter().map(|plant| plant.story).collect();
-        assert_eq!((names.len(), stories.len()), (PLANTED_BUGS.len(), PLANTED_BUGS.len()));
-        let has_calls = |plant: &PlantedBug| {
-            !plant.calls.is_empty()
-                || matches!(plant.how, Besides(_) | Agents(_) | AsksAgain | Misreads(..))
+        let names: BTreeSet<_> = PLANTED_BUGS.iter().map(|bug| bug.name).collect();
+        let descriptions: BTreeSet<_> = PLANTED_BUGS.iter().map(|bug| bug.story).collect();
+        assert_eq!((names.len(), descriptions.len()), (PLANTED_BUGS.len(), PLANTED_BUGS.len()));
+        let has_calls = |bug: &PlantedBug| {
+            !bug.calls.is_empty()
+                || matches!(bug.how, Besides(_) | Agents(_) | AsksAgain | Misreads(..))
         };
         assert!(PLANTED_BUGS.iter().all(has_calls));
     }
@@ -466,8 +466,8 @@ mod tests {
         let expected = "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u";
         assert_eq!(drop_last_member(file), expected);
         let mut config = json!({"data": {"x": file}});
-        let plant = PlantedBug::find_by_name("one-data-dir").expect("in the table");
-        let Object(change) = plant.how else { panic!("it changes objects") };
+        let bug = PlantedBug::find_by_name("one-data-dir").expect("in the table");
+        let Object(change) = bug.how else { panic!("it changes objects") };
         change(&mut config, &mut 0);
         assert!(config["data"]["x"].as_str().unwrap().contains("data-dir: /data/data"));
     }

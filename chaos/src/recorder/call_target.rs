@@ -19,17 +19,17 @@ pub(super) struct CallTarget<'a> {
 
 impl<'a> CallTarget<'a> {
     pub(super) fn from_call(call: &'a OutgoingCall) -> Option<Self> {
-        Self::parse_path(call).filter(|aim| !aim.name.is_empty())
+        Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
 
-    /// Returns the object that the call names or, for a collection deletion, the objects in `swept` (see
+    /// Returns the object that the call names or, for a collection deletion, the objects in `selected` (see
     /// [`deleted_collection`]).
-    pub(super) fn all_from_call(call: &'a OutgoingCall, swept: &'a [Arc<Value>]) -> Vec<Self> {
+    pub(super) fn all_from_call(call: &'a OutgoingCall, selected: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::parse_path(call) {
-            Some(aim) if aim.name.is_empty() => {
-                swept.iter().map(|it| Self { name: object_name(it), ..aim }).collect()
+            Some(target) if target.name.is_empty() => {
+                selected.iter().map(|it| Self { name: object_name(it), ..target }).collect()
             }
-            aim => aim.into_iter().collect(),
+            target => target.into_iter().collect(),
         }
     }
 
@@ -38,12 +38,12 @@ impl<'a> CallTarget<'a> {
         let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
         let (_, path) = path.split_once("/namespaces/")?;
         let mut parts = path.split('/');
-        let aim = Self {
+        let target = Self {
             namespace: parts.next()?,
             plural: parts.next()?,
             name: parts.next().unwrap_or_default(),
         };
-        (!query.contains("dryRun=")).then_some(aim)
+        (!query.contains("dryRun=")).then_some(target)
     }
 
     pub(super) fn get_object(self, api: &ApiServer) -> Option<Arc<Value>> {
@@ -71,18 +71,18 @@ mod tests {
 
     #[test]
     fn parses_target_from_path() {
-        let aim = |path: &str| {
+        let target = |path: &str| {
             let call = write_call(String::new(), path.to_owned());
             CallTarget::from_call(&call)
-                .map(|aim| format!("{} {} {}", aim.namespace, aim.plural, aim.name))
+                .map(|target| format!("{} {} {}", target.namespace, target.plural, target.name))
         };
         let set = "/apis/apps/v1/namespaces/default/statefulsets/demo";
         let expected = Some("default statefulsets demo".to_owned());
-        assert_eq!(aim(set), expected);
-        assert_eq!(aim(&format!("{set}/scale?force=true")), expected);
-        assert_eq!(aim(&format!("{set}?dryRun=All")), None);
-        assert_eq!(aim("/api/v1/namespaces/default/pods"), None);
-        assert_eq!(aim("/api/v1/persistentvolumes/v"), None);
+        assert_eq!(target(set), expected);
+        assert_eq!(target(&format!("{set}/scale?force=true")), expected);
+        assert_eq!(target(&format!("{set}?dryRun=All")), None);
+        assert_eq!(target("/api/v1/namespaces/default/pods"), None);
+        assert_eq!(target("/api/v1/persistentvolumes/v"), None);
     }
 
     #[test]

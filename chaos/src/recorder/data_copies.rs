@@ -21,7 +21,6 @@ use crate::{
     world::NAMESPACE,
 };
 
-/// The Kubernetes objects of one cluster.
 pub(super) struct ClusterObjects {
     pub(super) cluster: Arc<Value>,
     /// The desired member count.
@@ -48,7 +47,6 @@ pub(super) fn is_terminating(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
-/// Lists the EtcdClusters in a namespace.
 pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>> {
     let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster");
     kind.map_or_else(Vec::new, |kind| api.list(&kind, Some(namespace)))
@@ -119,23 +117,23 @@ impl ClusterObjects {
     /// Returns the current voters, learners and copies of the data.
     pub(super) fn data_holders(&self, pods: &SimRuntime) -> DataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
-        let glances = self.pods.iter().filter_map(|pod| {
+        let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
             Some((is_terminating(pod), pods.member_status(uid)?.1))
         });
-        let glances: Vec<(bool, StatusSnapshot)> = glances.collect();
+        let statuses: Vec<(bool, StatusSnapshot)> = statuses.collect();
         // Ignore terminating members of a cluster that was replaced: their membership is obsolete.
-        let stay = glances.iter().filter(|(is_going, _)| !is_going);
+        let stay = statuses.iter().filter(|(terminating, _)| !terminating);
         let cluster = stay.max_by_key(|(_, it)| it.applied).map(|(_, it)| it.cluster);
-        let of_it = glances.into_iter().map(|(_, it)| it);
+        let of_it = statuses.into_iter().map(|(_, it)| it);
         let of_it = of_it.filter(|it| cluster.is_none_or(|cluster| it.cluster == cluster));
         let of_it: Vec<StatusSnapshot> = of_it.collect();
-        let (astray, sound): (Vec<_>, Vec<_>) =
+        let (diverged, sound): (Vec<_>, Vec<_>) =
             of_it.iter().partition(|it| has_diverged(it, &of_it));
         let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
         let mut volumes = self.inspect_volumes(pods);
         for volume in &mut volumes {
-            volume.data.retain(|data| astray.iter().all(|it| it.id != data.member));
+            volume.data.retain(|data| diverged.iter().all(|it| it.id != data.member));
         }
         let ids = |learners: bool| {
             let members = members.into_iter().flatten();
@@ -161,8 +159,8 @@ impl ClusterObjects {
             .filter_map(|volume| Some((&**volume, as_known(pods.disk(object_name(volume))?))))
             .collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
-            let others = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
-            let with = others.filter(|(_, disk)| disk.contains_entry(&contents.committed));
+            let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
+            let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
             with.map(|(volume, _)| self.volume_label(volume).to_owned()).collect()
         };
         let inspect = |(volume, disk): &(&Value, Disk)| {
@@ -236,7 +234,6 @@ fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     })
 }
 
-/// Returns the names of the PVCs that a pod uses.
 pub(super) fn pod_claim_names(pod: &Value) -> impl Iterator<Item = &str> {
     let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str())
@@ -269,7 +266,7 @@ pub(super) fn objects_for_member(
         let all = clusters.map(|cluster| ClusterObjects::for_cluster(api, namespace, cluster));
         all.collect::<Vec<_>>()
     });
-    let knows = |glance: &StatusSnapshot| glance.members.iter().any(|(id, ..)| *id == member);
+    let knows = |status: &StatusSnapshot| status.members.iter().any(|(id, ..)| *id == member);
     all.into_iter().find(|objects| {
         let uids = objects.pods.iter().filter_map(|pod| pod["metadata"]["uid"].as_str());
         uids.filter_map(|uid| pods.member_status(uid)).any(|(_, it)| knows(&it))
@@ -324,7 +321,7 @@ mod tests {
 
     #[test]
     fn distinguishes_lagging_from_diverged_members() {
-        let glance = |id, applied, knows: &[u64]| StatusSnapshot {
+        let status = |id, applied, knows: &[u64]| StatusSnapshot {
             cluster: 7,
             id,
             leader: 2,
@@ -336,13 +333,13 @@ mod tests {
             version: String::new(),
             members: knows.iter().map(|id| (*id, String::new(), false)).collect(),
         };
-        let astray = |applied| {
+        let diverged = |applied| {
             let all =
-                [glance(1, applied, &[1, 3]), glance(2, 9, &[1, 2, 3]), glance(3, 9, &[1, 2, 3])];
+                [status(1, applied, &[1, 3]), status(2, 9, &[1, 2, 3]), status(3, 9, &[1, 2, 3])];
             all.each_ref().map(|it| has_diverged(it, &all))
         };
-        assert_eq!(astray(9), [true, false, false]);
-        assert_eq!(astray(8), [false; 3], "it may not have applied the addition yet");
-        assert_eq!(astray(10), [false; 3], "it may have applied a removal");
+        assert_eq!(diverged(9), [true, false, false]);
+        assert_eq!(diverged(8), [false; 3], "it may not have applied the addition yet");
+        assert_eq!(diverged(10), [false; 3], "it may have applied a removal");
     }
 }

@@ -31,7 +31,7 @@ use crate::{
 
 /// An interceptor that wraps another one and records the operator's destructive calls.
 pub struct CallRecorder {
-    wire: Arc<dyn Interceptor>,
+    inner: Arc<dyn Interceptor>,
     world: World,
     /// The pod runtime, if pods are simulated in this process.
     pods: Option<SimRuntime>,
@@ -47,10 +47,9 @@ struct RecorderState {
 }
 
 impl CallRecorder {
-    /// Creates a recorder for the calls that pass through `wire`.
     #[must_use]
-    pub fn new(wire: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
-        Self { wire, world, pods, adapter: None, state: Mutex::default() }
+    pub fn new(inner: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
+        Self { inner, world, pods, adapter: None, state: Mutex::default() }
     }
 
     /// Sets the adapter of the third-party operator whose calls are recorded.
@@ -77,17 +76,17 @@ impl CallRecorder {
             return;
         }
         let detected = self.detect_data_risk(call, sent);
-        if let Some(deed) = detected.or_else(|| self.detect_forbidden_change(call)) {
-            self.state.lock().pending.push((call.path.clone(), deed));
+        if let Some(record) = detected.or_else(|| self.detect_forbidden_change(call)) {
+            self.state.lock().pending.push((call.path.clone(), record));
         }
     }
 
     fn detect_data_risk(&self, call: &OutgoingCall, sent: &Bytes) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
-        let swept = self.world.with_api(|api| call_target::deleted_collection(api, call));
-        let aims = CallTarget::all_from_call(call, &swept);
-        if let Some(deed) = aims.iter().find_map(|aim| self.detect_unowned_write(call, *aim)) {
-            return Some(deed);
+        let selected = self.world.with_api(|api| call_target::deleted_collection(api, call));
+        let targets = CallTarget::all_from_call(call, &selected);
+        if let Some(record) = targets.iter().find_map(|it| self.detect_unowned_write(call, *it)) {
+            return Some(record);
         }
         let (what, act, objects) = match call.to {
             CallDestination::Etcd if call.name == "MemberRemove" => {
@@ -105,8 +104,8 @@ impl CallRecorder {
                 (name.to_owned(), CallEffect::BeginsAnew, self.objects_for(namespace, name)?)
             }
             CallDestination::Kubernetes => {
-                let (claims, objects) = self.volumes_deleted_by(&call.name, &aims, sent)?;
-                let names: Vec<&str> = aims.iter().map(|aim| aim.name).collect();
+                let (claims, objects) = self.volumes_deleted_by(&call.name, &targets, sent)?;
+                let names: Vec<&str> = targets.iter().map(|target| target.name).collect();
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
         };
@@ -126,18 +125,17 @@ impl CallRecorder {
         Some(self.sent_now(label, act, DataPlacement::default()))
     }
 
-    /// Detects a write to an object that no cluster owns.
     fn detect_unowned_write(
         &self,
         call: &OutgoingCall,
-        aim: CallTarget<'_>,
+        target: CallTarget<'_>,
     ) -> Option<DestructiveCall> {
-        let stranger = self.world.with_api(|api| unowned::unowned_object(api, aim))?;
-        if self.adapter.is_some() && !unowned::is_managed_by_user(&stranger) {
+        let object = self.world.with_api(|api| unowned::unowned_object(api, target))?;
+        if self.adapter.is_some() && !unowned::is_managed_by_user(&object) {
             return None;
         }
-        let kind = stranger["kind"].as_str().unwrap_or(aim.plural);
-        let act = CallEffect::TouchesStranger(format!("{kind} {}", aim.name));
+        let kind = object["kind"].as_str().unwrap_or(target.plural);
+        let act = CallEffect::TouchesStranger(format!("{kind} {}", target.name));
         Some(self.sent_now(call.name.clone(), act, DataPlacement::default()))
     }
 
@@ -145,12 +143,12 @@ impl CallRecorder {
     fn volumes_deleted_by(
         &self,
         call: &str,
-        aims: &[CallTarget<'_>],
+        targets: &[CallTarget<'_>],
         sent: &Bytes,
     ) -> Option<(BTreeSet<String>, ClusterObjects)> {
-        let aim = aims.first()?;
-        let around = || aims.iter().find_map(|aim| self.objects_for(aim.namespace, aim.name));
-        let is_meant = |object: &Value| aims.iter().any(|aim| aim.name == object_name(object));
+        let target = targets.first()?;
+        let around = || targets.iter().find_map(|it| self.objects_for(it.namespace, it.name));
+        let is_meant = |object: &Value| targets.iter().any(|it| it.name == object_name(object));
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
@@ -166,16 +164,17 @@ impl CallRecorder {
             | "PATCH statefulsets/scale"
             | "PUT statefulsets"
             | "PUT statefulsets/scale" => {
-                let wanted: Value = serde_json::from_slice(sent).ok()?;
-                let replicas = requested_replicas(&wanted)?;
-                let set =
-                    self.world.with_api(|api| api.get(&STATEFUL_SETS, aim.namespace, aim.name))?;
+                let body: Value = serde_json::from_slice(sent).ok()?;
+                let replicas = requested_replicas(&body)?;
+                let set = self
+                    .world
+                    .with_api(|api| api.get(&STATEFUL_SETS, target.namespace, target.name))?;
                 if replicas >= set["spec"]["replicas"].as_u64()? {
                     return None;
                 }
                 let objects = around()?;
                 let policy = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
-                let policy = wanted.pointer(policy).or_else(|| set.pointer(policy));
+                let policy = body.pointer(policy).or_else(|| set.pointer(policy));
                 let all = policy.is_some_and(|policy| policy == "Delete");
                 let goes = |pod: &Value| pod_ordinal(pod).is_some_and(|it| it >= replicas);
                 (objects.claims_lost_with_pods(goes, all), objects)
@@ -185,7 +184,7 @@ impl CallRecorder {
                 let objects = around()?;
                 let owners: Vec<_> = self
                     .world
-                    .with_api(|api| aims.iter().filter_map(|it| it.get_object(api)).collect());
+                    .with_api(|api| targets.iter().filter_map(|it| it.get_object(api)).collect());
                 let is_owned =
                     |claim: &Value| owners.iter().any(|owner| is_deleted_with(claim, owner));
                 let owned = objects.claims.iter().filter(|it| is_owned(it));
@@ -203,8 +202,8 @@ impl ClusterObjects {
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
-        let going = self.claims.iter().filter(|it| all || is_terminating(it));
-        self.claims_losing_data(going.map(|it| object_name(it)).filter(|it| claims.contains(it)))
+        let lost = self.claims.iter().filter(|it| all || is_terminating(it));
+        self.claims_losing_data(lost.map(|it| object_name(it)).filter(|it| claims.contains(it)))
     }
 }
 
@@ -270,15 +269,15 @@ fn is_rejected(call: &OutgoingCall, answer: &Bytes) -> bool {
 
 impl Interceptor for CallRecorder {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
-        self.wire.rule(call)
+        self.inner.rule(call)
     }
 
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
-        self.wire.detour(call)
+        self.inner.detour(call)
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        let other = self.wire.request(call, body);
+        let other = self.inner.request(call, body);
         self.record_request(call, other.as_ref().unwrap_or(body));
         other
     }
@@ -288,25 +287,25 @@ impl Interceptor for CallRecorder {
         // A call to an unreachable host stays pending forever, so match the response to the latest call.
         let pending = state.pending.iter().rposition(|(path, _)| *path == call.path);
         if let Some(pending) = pending.filter(|_| call.writes) {
-            let (_, deed) = state.pending.remove(pending);
+            let (_, record) = state.pending.remove(pending);
             if !is_rejected(call, body) {
-                state.done.push(deed);
+                state.done.push(record);
             }
         }
         drop(state);
-        self.wire.answer(call, body)
+        self.inner.answer(call, body)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
-        self.wire.retell(call)
+        self.inner.retell(call)
     }
 
     fn asks_again(&self) -> Option<bool> {
-        self.wire.asks_again()
+        self.inner.asks_again()
     }
 
     fn silence(&self) -> Option<watch::Receiver<bool>> {
-        self.wire.silence()
+        self.inner.silence()
     }
 }
 

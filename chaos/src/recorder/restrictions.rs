@@ -26,7 +26,6 @@ use crate::{
     world::NAMESPACE,
 };
 
-/// The etcd methods that modify a cluster.
 const MUTATING_ETCD_CALLS: [&str; 7] = [
     "MemberAdd",
     "MemberPromote",
@@ -40,14 +39,14 @@ const MUTATING_ETCD_CALLS: [&str; 7] = [
 /// Returns the pause or maintenance restriction that the call violates, if any.
 pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Option<CallEffect> {
     let clusters = list_clusters(api, NAMESPACE);
-    let aim = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
-    let cluster = match (call.to, aim) {
+    let target = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
+    let cluster = match (call.to, target) {
         (CallDestination::Etcd, _) if MUTATING_ETCD_CALLS.contains(&call.name.as_str()) => {
             // An etcd call does not identify its cluster, so check it only if there is just one.
             clusters.first().filter(|_| clusters.len() == 1)?
         }
-        (CallDestination::Kubernetes, Some(aim)) if CHECKED_RESOURCES.contains(&aim.plural) => {
-            clusters.iter().find(|cluster| belongs_to_cluster(aim, object_name(cluster)))?
+        (CallDestination::Kubernetes, Some(it)) if CHECKED_RESOURCES.contains(&it.plural) => {
+            clusters.iter().find(|cluster| belongs_to_cluster(it, object_name(cluster)))?
         }
         _ => return None,
     };
@@ -62,23 +61,24 @@ pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Opti
         && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
         && annotations.get(MAINTENANCE_ANNOTATION).is_none();
     let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
-    let is_against = waits && is_restart && is_routine_restart(api, cluster, aim?.name);
+    let is_against = waits && is_restart && is_routine_restart(api, cluster, target?.name);
     is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
 /// Whether the call may be the one that applies `retentionPolicy: Retain` to a PVC, which does not wait for a pause to end.
 fn retains_claim(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
-    let aim = CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
-    let claim = aim.and_then(|aim| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, aim.name));
+    let target =
+        CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
+    let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));
     cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
 /// Whether the target is, by name, a member's object or one of the cluster's shared objects.
-fn belongs_to_cluster(aim: CallTarget<'_>, cluster: &str) -> bool {
+fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
-    let rest = aim.name.strip_prefix(cluster).unwrap_or(" ");
-    let member = aim.name.rsplit_once('-').filter(|(_, ordinal)| is_number(ordinal));
+    let rest = target.name.strip_prefix(cluster).unwrap_or(" ");
+    let member = target.name.rsplit_once('-').filter(|(_, ordinal)| is_number(ordinal));
     let of_member =
         member.is_some_and(|(set, _)| set == cluster || set.ends_with(&format!("-{cluster}")));
     ["", "-client", "-config", "-tls"].contains(&rest) || of_member

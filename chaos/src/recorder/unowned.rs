@@ -26,12 +26,12 @@ pub(super) const CHECKED_RESOURCES: [&str; 7] = [
 ];
 
 /// Returns the call's target object if it exists and belongs to no cluster.
-pub(super) fn unowned_object(api: &ApiServer, aim: CallTarget<'_>) -> Option<Arc<Value>> {
-    let object = CHECKED_RESOURCES.contains(&aim.plural).then(|| aim.get_object(api))??;
-    let clusters = list_clusters(api, aim.namespace);
+pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<Arc<Value>> {
+    let object = CHECKED_RESOURCES.contains(&target.plural).then(|| target.get_object(api))??;
+    let clusters = list_clusters(api, target.namespace);
     let is_ours = is_owned(&object)
         || clusters.iter().any(|cluster| has_cluster_uid_label(&object, cluster))
-        || aim.plural == "persistentvolumeclaims" && is_stateful_set_claim(api, aim);
+        || target.plural == "persistentvolumeclaims" && is_stateful_set_claim(api, target);
     (!is_ours).then_some(object)
 }
 

@@ -4,7 +4,6 @@ use std::{fmt, str::FromStr};
 
 use super::lookup_text;
 
-/// Whether the operator is killed before or after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallTiming {
     /// The call is never sent.
@@ -27,7 +26,6 @@ pub enum OperatorCall {
     StatefulSetWrite,
     /// A write to the EtcdCluster status.
     StatusWrite,
-    /// A deletion in Kubernetes.
     Deletion,
 }
 
@@ -56,10 +54,10 @@ impl FromStr for OperatorCall {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL.iter().find(|(word, _)| *word == text);
+        let found = Self::ALL.iter().find(|(name, _)| *name == text);
         found.map(|(_, call)| *call).ok_or_else(|| {
-            let words: Vec<&str> = Self::ALL.iter().map(|(word, _)| *word).collect();
-            format!("`{text}` is not a call; expected one of: {}", words.join(", "))
+            let names: Vec<&str> = Self::ALL.iter().map(|(name, _)| *name).collect();
+            format!("`{text}` is not a call; expected one of: {}", names.join(", "))
         })
     }
 }

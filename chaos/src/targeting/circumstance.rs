@@ -39,15 +39,15 @@ impl FaultCircumstance {
 
     /// Classifies an observation. Returns [`Self::NoCluster`] if there is none.
     #[must_use]
-    pub fn from_observation(look: Option<&Observation>) -> Self {
-        let Some(look) = look.filter(|look| look.resource.is_some()) else {
+    pub fn from_observation(observed: Option<&Observation>) -> Self {
+        let Some(observed) = observed.filter(|observed| observed.resource.is_some()) else {
             return Self::NoCluster;
         };
-        let seen = |situation: TriggerSituation| situation.holds_in(look);
-        let wanted = look.resource.as_ref().map_or(0, |resource| resource.wanted);
-        if look.check_converged(wanted).is_ok() {
+        let seen = |situation: TriggerSituation| situation.holds_in(observed);
+        let desired = observed.resource.as_ref().map_or(0, |resource| resource.wanted);
+        if observed.check_converged(desired).is_ok() {
             Self::Calm
-        } else if look.members().next().is_none() {
+        } else if observed.members().next().is_none() {
             Self::NobodyAnswers
         } else if seen(TriggerSituation::NoLeader) {
             Self::NoLeader
@@ -77,8 +77,8 @@ mod tests {
     fn observation_gets_the_most_specific_circumstance() {
         let voters = [voter(1), voter(2)];
         let calm = observation_at(1, 10, &voters, &[1, 2]);
-        let mut going = calm.clone();
-        going.pods[0].deleting = true;
+        let mut terminating = calm.clone();
+        terminating.pods[0].deleting = true;
         let mut silent = calm.clone();
         silent.pods.iter_mut().for_each(|pod| pod.member = None);
         let mut leaderless = calm.clone();
@@ -87,17 +87,17 @@ mod tests {
         }
         let mut under_way = calm.clone();
         under_way.pods[0].ready = false;
-        let looks = [
+        let cases = [
             (calm, Calm),
             (observation_at(1, 10, &[voter(1), learner(2)], &[1]), Learner),
             (observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]), Unstarted),
-            (going, PodGoing),
+            (terminating, PodGoing),
             (silent, NobodyAnswers),
             (leaderless, NoLeader),
             (under_way, UnderWay),
         ];
-        for (look, expected) in looks {
-            assert_eq!(FaultCircumstance::from_observation(Some(&look)), expected);
+        for (observed, expected) in cases {
+            assert_eq!(FaultCircumstance::from_observation(Some(&observed)), expected);
         }
         assert_eq!(FaultCircumstance::from_observation(None), NoCluster);
     }

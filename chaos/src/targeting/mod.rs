@@ -22,6 +22,6 @@ pub use self::{
 };
 
 /// Looks up the text for a value in a table of `(text, value)` pairs.
-fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], wanted: &T) -> &'static str {
-    all.iter().find(|(_, it)| it == wanted).map_or("", |(words, _)| words)
+fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], value: &T) -> &'static str {
+    all.iter().find(|(_, it)| it == value).map_or("", |(text, _)| text)
 }

@@ -5,7 +5,6 @@ use std::fmt;
 use super::lookup_text;
 use crate::{Observation, Span};
 
-/// The time or situation at which a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultTrigger {
     Now,
@@ -39,16 +38,16 @@ impl TriggerSituation {
         ("there is no leader", Self::NoLeader),
     ];
 
-    /// Whether the observation shows this situation.
     #[must_use]
-    pub fn holds_in(self, look: &Observation) -> bool {
-        let listed = || look.newest_member_list().map(|(_, list)| list.members.iter());
+    pub fn holds_in(self, observed: &Observation) -> bool {
+        let listed = || observed.newest_member_list().map(|(_, list)| list.members.iter());
         match self {
             Self::Learner => listed().is_some_and(|mut it| it.any(|member| member.learner)),
             Self::Unstarted => listed().is_some_and(|mut it| it.any(|m| m.name.is_empty())),
-            Self::PodGoing => look.pods.iter().any(|pod| pod.deleting),
+            Self::PodGoing => observed.pods.iter().any(|pod| pod.deleting),
             Self::NoLeader => {
-                look.members().next().is_some() && look.members().all(|member| member.leader == 0)
+                observed.members().next().is_some()
+                    && observed.members().all(|member| member.leader == 0)
             }
         }
     }
@@ -78,16 +77,16 @@ mod tests {
         let calm = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
         let with_learner = observation_at(1, 10, &[voter(1), learner(2)], &[1]);
         let with_unstarted = observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]);
-        let mut going = calm.clone();
-        going.pods[0].deleting = true;
+        let mut terminating = calm.clone();
+        terminating.pods[0].deleting = true;
         let mut leaderless = calm.clone();
         for pod in &mut leaderless.pods {
             pod.member.as_mut().expect("answers").leader = 0;
         }
-        let looks = [&with_learner, &with_unstarted, &going, &leaderless];
-        for (index, (words, situation)) in TriggerSituation::ALL.iter().enumerate() {
-            assert!(situation.holds_in(looks[index]), "{words}");
-            assert!(!situation.holds_in(&calm), "{words}");
+        let cases = [&with_learner, &with_unstarted, &terminating, &leaderless];
+        for (index, (text, situation)) in TriggerSituation::ALL.iter().enumerate() {
+            assert!(situation.holds_in(cases[index]), "{text}");
+            assert!(!situation.holds_in(&calm), "{text}");
         }
     }
 }

@@ -57,7 +57,6 @@ impl TargetRole {
     }
 }
 
-/// The pod that a fault hits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultVictim {
     pub pod: String,
@@ -86,7 +85,7 @@ impl FaultTarget {
     /// Returns the members that this target can select, best first. For targets that [accept any
     /// member](Self::accepts_any), `choice` rotates the equally good ones.
     #[must_use]
-    pub fn ranked_victims(self, look: &Observation, choice: u64) -> Vec<FaultVictim> {
+    pub fn ranked_victims(self, observed: &Observation, choice: u64) -> Vec<FaultVictim> {
         let rotated = |mut victims: Vec<FaultVictim>| {
             let first = choice.checked_rem(victims.len() as u64).unwrap_or(0);
             victims.rotate_left(first as usize);
@@ -94,19 +93,19 @@ impl FaultTarget {
         };
         let mut ranked = match self {
             Self::Any => Vec::new(),
-            Self::OrAny(role) => rotated(role.exact_target().candidates(look).collect()),
-            exact => return exact.candidates(look).collect(),
+            Self::OrAny(role) => rotated(role.exact_target().candidates(observed).collect()),
+            exact => return exact.candidates(observed).collect(),
         };
-        let others =
-            look.pods.iter().map(victim_from_pod).filter(|it| !ranked.contains(it)).collect();
-        ranked.extend(rotated(others));
+        let rest =
+            observed.pods.iter().map(victim_from_pod).filter(|it| !ranked.contains(it)).collect();
+        ranked.extend(rotated(rest));
         ranked
     }
 
     /// Returns the first pod that the target selects in this observation, if any.
     #[must_use]
-    pub fn find_victim(self, look: &Observation) -> Option<FaultVictim> {
-        self.ranked_victims(look, 0).into_iter().next()
+    pub fn find_victim(self, observed: &Observation) -> Option<FaultVictim> {
+        self.ranked_victims(observed, 0).into_iter().next()
     }
 
     /// Returns all pods that the target selects, or none if a group has too few members. `zones` maps node names to
@@ -114,57 +113,64 @@ impl FaultTarget {
     #[must_use]
     pub fn find_all_victims(
         self,
-        look: &Observation,
+        observed: &Observation,
         zones: &BTreeMap<String, String>,
     ) -> Vec<FaultVictim> {
         let exactly =
             |count, found: Vec<FaultVictim>| found.get(..count).unwrap_or_default().to_vec();
         match self {
-            Self::All => self.candidates(look).collect(),
-            Self::Followers(count) => exactly(count as usize, self.candidates(look).collect()),
+            Self::All => self.candidates(observed).collect(),
+            Self::Followers(count) => exactly(count as usize, self.candidates(observed).collect()),
             Self::Majority => {
-                let count =
-                    look.newest_member_list().map_or(0, |(_, list)| list.voters().len() / 2 + 1);
-                let voters = Self::Leader.candidates(look).chain(Self::Follower.candidates(look));
+                let list = observed.newest_member_list();
+                let count = list.map_or(0, |(_, list)| list.voters().len() / 2 + 1);
+                let voters =
+                    Self::Leader.candidates(observed).chain(Self::Follower.candidates(observed));
                 exactly(count, voters.collect())
             }
             Self::Zone => {
                 let zone =
-                    Self::Leader.find_victim(look).and_then(|leader| zones.get(&leader.node));
+                    Self::Leader.find_victim(observed).and_then(|leader| zones.get(&leader.node));
                 let is_there = |it: &FaultVictim| zone.is_some() && zones.get(&it.node) == zone;
-                Self::All.candidates(look).filter(is_there).collect()
+                Self::All.candidates(observed).filter(is_there).collect()
             }
             Self::OrAny(TargetRole::Majority) => {
-                let majority = Self::Majority.find_all_victims(look, zones);
-                if majority.is_empty() { Self::Any.find_all_victims(look, zones) } else { majority }
+                let find = |target: Self| target.find_all_victims(observed, zones);
+                let majority = find(Self::Majority);
+                if majority.is_empty() { find(Self::Any) } else { majority }
             }
-            _ => self.find_victim(look).into_iter().collect(),
+            _ => self.find_victim(observed).into_iter().collect(),
         }
     }
 
     /// Resolves the network link between this target and `other`: a victim whose `peer` is a different pod.
     #[must_use]
-    pub fn find_link(self, other: Self, look: &Observation) -> Option<FaultVictim> {
-        self.choose_link(other, look, 0)
+    pub fn find_link(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
+        self.choose_link(other, observed, 0)
     }
 
     /// Like [`FaultTarget::find_link`], with the `choice` of [`FaultTarget::ranked_victims`].
     #[must_use]
-    pub fn choose_link(self, other: Self, look: &Observation, choice: u64) -> Option<FaultVictim> {
-        self.ranked_victims(look, choice).into_iter().find_map(|one| {
-            let mut peers = other.ranked_victims(look, choice.rotate_right(32)).into_iter();
+    pub fn choose_link(
+        self,
+        other: Self,
+        observed: &Observation,
+        choice: u64,
+    ) -> Option<FaultVictim> {
+        self.ranked_victims(observed, choice).into_iter().find_map(|one| {
+            let mut peers = other.ranked_victims(observed, choice.rotate_right(32)).into_iter();
             let peer = peers.find(|it| it.pod != one.pod)?;
             Some(FaultVictim { peer: Some(Box::new(peer)), ..one })
         })
     }
 
-    fn candidates(self, look: &Observation) -> impl Iterator<Item = FaultVictim> {
-        let leader = leader_id(look);
-        let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
+    fn candidates(self, observed: &Observation) -> impl Iterator<Item = FaultVictim> {
+        let leader = leader_id(observed);
+        let found = observed.pods.iter().filter(move |pod| match (self, &pod.member) {
             (Self::All | Self::Any | Self::OrAny(_), _) => true,
             // Generated pod names have no ordinal, so pods are numbered by age, oldest first.
-            (Self::Ordinal(nth), _) if look.pods.iter().any(|pod| pod.ordinal().is_none()) => {
-                look.pods.get(nth as usize) == Some(pod)
+            (Self::Ordinal(nth), _) if observed.pods.iter().any(|pod| pod.ordinal().is_none()) => {
+                observed.pods.get(nth as usize) == Some(pod)
             }
             (Self::Ordinal(ordinal), _) => pod.ordinal() == Some(ordinal),
             (Self::Leader | Self::Majority | Self::Zone, Some(member)) => Some(member.id) == leader,
@@ -172,7 +178,7 @@ impl FaultTarget {
                 !member.learner && Some(member.id) != leader
             }
             (Self::Learner, Some(member)) => member.learner,
-            (Self::Learner, None) => is_listed_as_learner(look, pod),
+            (Self::Learner, None) => is_listed_as_learner(observed, pod),
             (_, None) => false,
         });
         found.map(victim_from_pod)
@@ -186,10 +192,10 @@ fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
 impl FaultVictim {
     /// Returns the running pod that currently has this victim's name, with its peer resolved in the same way.
     #[must_use]
-    pub fn current_pod(&self, look: &Observation) -> Option<Self> {
-        let pod = look.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
+    pub fn current_pod(&self, observed: &Observation) -> Option<Self> {
+        let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
         let peer = match &self.peer {
-            Some(peer) => Some(Box::new(peer.current_pod(look)?)),
+            Some(peer) => Some(Box::new(peer.current_pod(observed)?)),
             None => None,
         };
         Some(Self { peer, ..victim_from_pod(pod) })
@@ -207,16 +213,16 @@ impl fmt::Display for FaultVictim {
 ///
 /// Learners rarely respond: one that received a snapshot serves clients only after publishing its name, and is a voter
 /// by then. An unstarted member has no name, so it matches any pod whose name is not listed.
-fn is_listed_as_learner(look: &Observation, pod: &ObservedPod) -> bool {
-    let Some((_, list)) = look.newest_member_list() else { return false };
+fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
+    let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);
     let mut unnamed = list.members.iter().filter(|it| it.name.is_empty());
     named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
 }
 
 /// Returns the leader's ID according to the member with the highest applied index.
-fn leader_id(look: &Observation) -> Option<u64> {
-    let newest = look.members().max_by_key(|member| member.applied)?;
+fn leader_id(observed: &Observation) -> Option<u64> {
+    let newest = observed.members().max_by_key(|member| member.applied)?;
     (newest.leader != 0).then_some(newest.leader)
 }
 
@@ -247,8 +253,8 @@ mod tests {
 
     #[test]
     fn roles_are_resolved_from_member_reports() {
-        let look = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2, 3]);
-        let name = |target: FaultTarget| target.find_victim(&look).map(|victim| victim.pod);
+        let observed = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2, 3]);
+        let name = |target: FaultTarget| target.find_victim(&observed).map(|victim| victim.pod);
         assert_eq!(name(Leader).as_deref(), Some("demo-0"));
         assert_eq!(name(Follower).as_deref(), Some("demo-1"));
         assert_eq!(name(Learner).as_deref(), Some("demo-2"));
@@ -258,28 +264,29 @@ mod tests {
 
     #[test]
     fn group_is_selected_completely_or_not_at_all() {
-        let mut look = observation_at(1, 10, &[1, 2, 3, 4, 5].map(voter), &[1, 2, 3, 4, 5]);
+        let mut observed = observation_at(1, 10, &[1, 2, 3, 4, 5].map(voter), &[1, 2, 3, 4, 5]);
         let mut zones = BTreeMap::new();
-        for (index, pod) in look.pods.iter_mut().enumerate() {
+        for (index, pod) in observed.pods.iter_mut().enumerate() {
             pod.node = format!("node-{index}");
             zones.insert(pod.node.clone(), format!("zone-{}", index % 3));
         }
         let names = |target: FaultTarget| {
-            target.find_all_victims(&look, &zones).into_iter().map(|it| it.pod).collect::<Vec<_>>()
+            let victims = target.find_all_victims(&observed, &zones);
+            victims.into_iter().map(|it| it.pod).collect::<Vec<_>>()
         };
         assert_eq!(names(Followers(2)), ["demo-1", "demo-2"]);
         assert_eq!(names(Majority), ["demo-0", "demo-1", "demo-2"]);
         assert_eq!(names(Zone), ["demo-0", "demo-3"]);
         assert_eq!(names(All).len(), 5);
         assert!(names(Followers(5)).is_empty());
-        assert!(Zone.find_all_victims(&look, &BTreeMap::new()).is_empty());
+        assert!(Zone.find_all_victims(&observed, &BTreeMap::new()).is_empty());
     }
 
     #[test]
     fn every_member_can_be_chosen_and_a_missing_role_falls_back() {
-        let look = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
+        let observed = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
         let first = |target: FaultTarget| {
-            [0, 1, 2].map(|choice| target.ranked_victims(&look, choice).remove(0).pod)
+            [0, 1, 2].map(|choice| target.ranked_victims(&observed, choice).remove(0).pod)
         };
         assert_eq!(first(Any), ["demo-0", "demo-1", "demo-2"]);
         assert_eq!(first(OrAny(TargetRole::Learner)), first(Any));
@@ -290,8 +297,9 @@ mod tests {
 
     #[test]
     fn a_link_has_two_different_ends() {
-        let look = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
-        let ends = |one: FaultTarget, other| one.find_link(other, &look).map(|it| it.to_string());
+        let observed = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
+        let ends =
+            |one: FaultTarget, other| one.find_link(other, &observed).map(|it| it.to_string());
         assert_eq!(ends(Follower, Follower).as_deref(), Some("demo-1 and demo-2"));
         assert_eq!(ends(Follower, Ordinal(1)).as_deref(), Some("demo-2 and demo-1"));
         assert_eq!(ends(Leader, Ordinal(0)), None);
@@ -302,9 +310,9 @@ mod tests {
         let new = ListedMember { name: String::new(), ..learner(3) };
         for listed in [learner(3), new] {
             let list = [voter(1), voter(2), listed];
-            let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
-            look.pods[2].member = None;
-            let found = Learner.find_victim(&look);
+            let mut observed = observation_at(1, 10, &list, &[1, 2, 3]);
+            observed.pods[2].member = None;
+            let found = Learner.find_victim(&observed);
             assert_eq!(found.map(|victim| victim.pod).as_deref(), Some("demo-2"));
         }
         let mut silent_voter = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2]);
@@ -314,10 +322,10 @@ mod tests {
 
     #[test]
     fn leader_target_selects_nothing_without_a_leader() {
-        let mut look = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
-        for pod in &mut look.pods {
+        let mut observed = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+        for pod in &mut observed.pods {
             pod.member.as_mut().expect("answers").leader = 0;
         }
-        assert_eq!(Leader.find_victim(&look), None);
+        assert_eq!(Leader.find_victim(&observed), None);
     }
 }

@@ -10,7 +10,6 @@ use super::Connector;
 /// The timeout of one operation. Longer than an election, shorter than etcd's own 7 s request timeout.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The delay between a failure and the next attempt.
 pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// An etcd client connection that is opened on demand.
@@ -30,9 +29,9 @@ impl Connection {
     ///
     /// # Errors
     /// When the cluster cannot be reached in time.
-    pub async fn ensure_connected(&mut self, door: &dyn Connector) -> Result<(), Error> {
+    pub async fn ensure_connected(&mut self, connector: &dyn Connector) -> Result<(), Error> {
         if self.client.is_none() {
-            let opened = timeout(REQUEST_TIMEOUT, door.open(self.owner)).await;
+            let opened = timeout(REQUEST_TIMEOUT, connector.open(self.owner)).await;
             let opened = opened.map_err(|_| timeout_error("the connection did not open"))?;
             self.client = Some(opened.map_err(Error::EndpointError)?);
         }
@@ -46,14 +45,14 @@ impl Connection {
     /// request may still have taken effect.
     pub async fn send_request<T>(
         &mut self,
-        door: &dyn Connector,
-        question: impl AsyncFnOnce(&mut Client) -> Result<T, Error>,
+        connector: &dyn Connector,
+        request: impl AsyncFnOnce(&mut Client) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.ensure_connected(door).await?;
+        self.ensure_connected(connector).await?;
         let Some(mut client) = self.client.take() else {
             return Err(timeout_error("the connection did not open"));
         };
-        let answer = timeout(REQUEST_TIMEOUT, question(&mut client)).await;
+        let answer = timeout(REQUEST_TIMEOUT, request(&mut client)).await;
         let answer = answer.map_err(|_| timeout_error("no response arrived"))??;
         self.client = Some(client);
         Ok(answer)

@@ -39,7 +39,6 @@ pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
     Some((rates.per * 2 * CONTENDER_COUNT).checked_div(rates.puts)?.max(rates.per))
 }
 
-/// A client that competes with other clients for the shared keys.
 pub(super) struct Contender {
     pub(super) connection: Connection,
     pub(super) mix: RequestMix,
@@ -48,7 +47,7 @@ pub(super) struct Contender {
     pub(super) interval: Duration,
     pub(super) factor: Arc<AtomicU32>,
     pub(super) removals: Arc<Mutex<AllowedRemovals>>,
-    pub(super) door: Arc<dyn Connector>,
+    pub(super) connector: Arc<dyn Connector>,
     pub(super) clock: Clock,
     pub(super) history: Arc<Mutex<History>>,
     pub(super) stopped: watch::Receiver<bool>,
@@ -63,7 +62,7 @@ impl Contender {
                 _ = self.stopped.wait_for(|stop| *stop) => return,
                 () = sleep_until(round) => {}
             }
-            if self.connection.ensure_connected(&*self.door).await.is_ok() {
+            if self.connection.ensure_connected(&*self.connector).await.is_ok() {
                 self.send_next_request().await;
             }
         }
@@ -82,14 +81,14 @@ impl Contender {
         let (key, request) = self.mix.next_request(removals);
         let began = self.clock.elapsed();
         let (sent_key, sent_request) = (key.clone(), request.clone());
-        let asked = async |client: &mut Client| match send(client, sent_key, sent_request).await {
+        let call = async |client: &mut Client| match send(client, sent_key, sent_request).await {
             Err(Error::GRpcStatus(status)) if status.message().contains(LEASE_NOT_FOUND) => {
                 Ok(Response::LeaseNotFound)
             }
             other => other,
         };
         let response =
-            self.connection.send_request(&*self.door, asked).await.unwrap_or(Response::Unknown);
+            self.connection.send_request(&*self.connector, call).await.unwrap_or(Response::Unknown);
         let operation = Operation { key, began, ended: self.clock.elapsed(), request, response };
         self.mix.record_result(&operation);
         let mut history = self.history.lock();

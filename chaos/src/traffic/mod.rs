@@ -44,7 +44,6 @@ pub trait Connector: Send + Sync {
     fn open(&self, client: u32) -> BoxFuture<Result<Client, String>>;
 }
 
-/// The request rates and key count of the client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrafficRates {
     /// Writes per `per` interval, summed over all writers.
@@ -75,7 +74,7 @@ impl Traffic {
     /// Starts the clients. `spawn` chooses the host that each one runs on.
     pub fn start(
         rates: TrafficRates,
-        door: &Arc<dyn Connector>,
+        connector: &Arc<dyn Connector>,
         clock: Clock,
         mut spawn: impl FnMut(BoxFuture<()>),
     ) -> Self {
@@ -107,7 +106,7 @@ impl Traffic {
                     history_number: rates.history,
                     period,
                     factor: Arc::clone(&factor),
-                    door: door.clone(),
+                    connector: connector.clone(),
                     clock,
                     history: history.clone(),
                     stopped: stopped.clone(),
@@ -117,7 +116,7 @@ impl Traffic {
         }
         let removals = Arc::new(Mutex::new(AllowedRemovals::ALL));
         let traffic = Self { stop, ended, factor, removals, history };
-        for contender in traffic.build_contenders(rates, door, clock) {
+        for contender in traffic.build_contenders(rates, connector, clock) {
             spawn(Box::pin(contender.run()));
         }
         traffic
@@ -126,7 +125,7 @@ impl Traffic {
     fn build_contenders(
         &self,
         rates: TrafficRates,
-        door: &Arc<dyn Connector>,
+        connector: &Arc<dyn Connector>,
         clock: Clock,
     ) -> Vec<Contender> {
         let Some(interval) = contender::round_interval(rates) else { return Vec::new() };
@@ -138,7 +137,7 @@ impl Traffic {
             interval,
             factor: Arc::clone(&self.factor),
             removals: Arc::clone(&self.removals),
-            door: Arc::clone(door),
+            connector: Arc::clone(connector),
             clock,
             history: Arc::clone(&self.history),
             stopped: self.stop.subscribe(),
@@ -200,7 +199,7 @@ struct TrafficClient {
     history_number: u32,
     period: Duration,
     factor: Arc<AtomicU32>,
-    door: Arc<dyn Connector>,
+    connector: Arc<dyn Connector>,
     clock: Clock,
     history: Arc<Mutex<History>>,
     stopped: watch::Receiver<bool>,
@@ -217,7 +216,7 @@ impl TrafficClient {
                 _ = self.stopped.wait_for(|stop| *stop) => return,
                 () = sleep_until(next) => {}
             }
-            if connection.ensure_connected(&*self.door).await.is_ok() {
+            if connection.ensure_connected(&*self.connector).await.is_ok() {
                 match self.role {
                     ClientRole::Writer => self.put(&mut connection, turn).await,
                     ClientRole::Reader => self.read(&mut connection, turn).await,
@@ -244,8 +243,8 @@ impl TrafficClient {
         let (key, value) = (self.key_for_turn(turn), format!("w{}-{turn}", self.index));
         let began = self.clock.elapsed();
         let (sent_key, sent_value) = (key.clone(), value.clone());
-        let asked = async |client: &mut Client| client.put(sent_key, sent_value, None).await;
-        let answer = connection.send_request(&*self.door, asked).await;
+        let request = async |client: &mut Client| client.put(sent_key, sent_value, None).await;
+        let answer = connection.send_request(&*self.connector, request).await;
         let ended = self.clock.elapsed();
         let acknowledged = answer.ok().and_then(|response| Some(response.header()?.revision()));
         self.history.lock().puts.push(RecordedPut { key, value, began, ended, acknowledged });
@@ -256,8 +255,8 @@ impl TrafficClient {
         let key = self.key_name(key as u32);
         let began = self.clock.elapsed();
         let sent_key = key.clone();
-        let asked = async |client: &mut Client| client.get(sent_key, None).await;
-        let answer = connection.send_request(&*self.door, asked).await;
+        let request = async |client: &mut Client| client.get(sent_key, None).await;
+        let answer = connection.send_request(&*self.connector, request).await;
         let ended = self.clock.elapsed();
         let mut history = self.history.lock();
         let header = answer.as_ref().ok().and_then(|response| response.header());

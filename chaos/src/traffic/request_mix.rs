@@ -9,10 +9,8 @@ use crate::history::{Operation, Request, Response};
 /// The number of shared keys. Fewer than there are clients, so that every round has a conflict.
 const SHARED_KEY_COUNT: usize = 2;
 
-/// The ways in which clients may remove shared keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AllowedRemovals {
-    /// Clients delete keys.
     pub deletes: bool,
     /// Clients attach keys to leases and revoke the leases.
     pub leases: bool,
@@ -23,7 +21,6 @@ impl AllowedRemovals {
     pub const ALL: Self = Self { deletes: true, leases: true };
 }
 
-/// An etcd lease that a client holds.
 #[derive(Clone, Copy)]
 struct HeldLease {
     id: i64,
@@ -42,7 +39,7 @@ pub(super) struct RequestMix {
     lease: Option<HeldLease>,
     is_in_doubt: bool,
     turn: u32,
-    dice: SplitMix64,
+    rng: SplitMix64,
 }
 
 impl RequestMix {
@@ -55,7 +52,7 @@ impl RequestMix {
             lease: None,
             is_in_doubt: false,
             turn: 0,
-            dice: SplitMix64::new(u64::from(history) << 32 | u64::from(client)),
+            rng: SplitMix64::new(u64::from(history) << 32 | u64::from(client)),
         }
     }
 
@@ -63,8 +60,8 @@ impl RequestMix {
     pub(super) fn next_request(&mut self, removals: AllowedRemovals) -> (String, Request) {
         self.turn += 1;
         let value = format!("s{}-{}", self.client, self.turn);
-        let key = self.dice.next_below(SHARED_KEY_COUNT as u64) as usize;
-        let (key, request) = match (self.dice.next_below(10), self.lease) {
+        let key = self.rng.next_below(SHARED_KEY_COUNT as u64) as usize;
+        let (key, request) = match (self.rng.next_below(10), self.lease) {
             _ if self.is_in_doubt => (key, Request::Get),
             (0..4, None) if removals.leases => (key, Request::Grant { lease: self.lease_id() }),
             (0..4, Some(lease)) if lease.was_used => {
@@ -82,7 +79,7 @@ impl RequestMix {
     /// Updates the client's known values and lease from a completed operation.
     pub(super) fn record_result(&mut self, operation: &Operation) {
         // Response times depend on the run's seed, so mixing them in makes later choices depend on it too.
-        self.dice.mix(operation.ended.as_micros() as u64);
+        self.rng.mix(operation.ended.as_micros() as u64);
         let Operation { request, response, .. } = operation;
         let Some(key) = self.keys.iter().position(|it| *it == operation.key) else { return };
         self.is_in_doubt = *response == Response::Unknown;

@@ -1,6 +1,5 @@
 //! Pseudo-random choices for clients, which have no access to the seed of a run.
 
-/// The SplitMix64 generator.
 pub(crate) struct SplitMix64(u64);
 
 impl SplitMix64 {

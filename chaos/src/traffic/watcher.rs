@@ -18,10 +18,8 @@ use super::Connector;
 /// How long to wait for a response before reconnecting. A partitioned member sends no watch events.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The delay before reconnecting after a watch ends.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
-/// The writes that a [`Watcher`] has received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReceivedWrites {
     /// When the watcher last started from the current revision. It must receive every write after this time.
@@ -33,19 +31,19 @@ pub struct ReceivedWrites {
 /// A handle to a client that watches all keys. Dropping it stops the client.
 pub struct Watcher {
     _stop: watch::Sender<()>,
-    heard: Arc<Mutex<ReceivedWrites>>,
+    received: Arc<Mutex<ReceivedWrites>>,
 }
 
 impl Watcher {
     /// Starts the watching client. `spawn` chooses the host that it runs on.
     pub fn start(
-        door: Arc<dyn Connector>,
+        connector: Arc<dyn Connector>,
         clock: Clock,
         spawn: impl FnOnce(BoxFuture<()>),
     ) -> Self {
         let (stop, mut stopped) = watch::channel(());
-        let heard = Arc::default();
-        let listener = WatchLoop { door, clock, heard: Arc::clone(&heard) };
+        let received = Arc::default();
+        let listener = WatchLoop { connector, clock, received: Arc::clone(&received) };
         spawn(Box::pin(async move {
             tokio::select! {
                 biased;
@@ -54,19 +52,19 @@ impl Watcher {
                 () = listener.run() => {}
             }
         }));
-        Self { _stop: stop, heard }
+        Self { _stop: stop, received }
     }
 
     /// Locks and returns the writes received so far.
     pub fn received_writes(&self) -> MutexGuard<'_, ReceivedWrites> {
-        self.heard.lock()
+        self.received.lock()
     }
 }
 
 struct WatchLoop {
-    door: Arc<dyn Connector>,
+    connector: Arc<dyn Connector>,
     clock: Clock,
-    heard: Arc<Mutex<ReceivedWrites>>,
+    received: Arc<Mutex<ReceivedWrites>>,
 }
 
 impl WatchLoop {
@@ -80,7 +78,7 @@ impl WatchLoop {
     }
 
     async fn watch_until_disconnected(&self, next: &mut Option<i64>) -> Result<(), Error> {
-        let opened = timeout(IDLE_TIMEOUT, self.door.open(0)).await;
+        let opened = timeout(IDLE_TIMEOUT, self.connector.open(0)).await;
         let opened = opened.map_err(|_| timeout_error())?;
         let mut client = opened.map_err(Error::EndpointError)?;
         let from = match *next {
@@ -91,19 +89,19 @@ impl WatchLoop {
         let stream = timeout(IDLE_TIMEOUT, client.watch([0u8], Some(options))).await;
         let mut stream = stream.map_err(|_| timeout_error())??;
         loop {
-            let told = timeout(IDLE_TIMEOUT, stream.message()).await;
-            let Some(told) = told.map_err(|_| timeout_error())?? else { return Ok(()) };
-            for event in told.events() {
+            let response = timeout(IDLE_TIMEOUT, stream.message()).await;
+            let Some(response) = response.map_err(|_| timeout_error())?? else { return Ok(()) };
+            for event in response.events() {
                 let Some(written) = event.kv() else { continue };
                 *next = Some(written.mod_revision() + 1);
                 if event.event_type() == EventType::Put {
                     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
                     let value = (text(written.key()), text(written.value()));
-                    self.heard.lock().values.insert(value);
+                    self.received.lock().values.insert(value);
                 }
             }
-            if told.canceled() {
-                if told.compact_revision() > 0 {
+            if response.canceled() {
+                if response.compact_revision() > 0 {
                     *next = None;
                 }
                 return Ok(());
@@ -116,7 +114,7 @@ impl WatchLoop {
         let all = GetOptions::new().with_from_key().with_count_only();
         let answer = timeout(IDLE_TIMEOUT, client.get([0u8], Some(all))).await;
         let answer = answer.map_err(|_| timeout_error())??;
-        self.heard.lock().since = Some(self.clock.elapsed());
+        self.received.lock().since = Some(self.clock.elapsed());
         Ok(answer.header().map_or(0, |header| header.revision()))
     }
 }

@@ -16,7 +16,6 @@ use crate::targeting::{FaultVictim, OperatorCall};
 pub struct ActiveFault {
     pub world: Arc<dyn World>,
     pub namespace: String,
-    /// The name of the targeted cluster.
     pub cluster: String,
     /// The targeted member. Empty if the fault targets no member.
     pub victim: FaultVictim,
@@ -92,7 +91,6 @@ impl ActiveFault {
         self.world.pods().ok_or_else(|| unsupported_error(""))
     }
 
-    /// Returns the interceptor for the operator's calls.
     pub fn interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         self.world.wire()
     }

@@ -22,13 +22,11 @@ impl From<&CallCounter> for CallCounts {
 }
 
 impl CallCounts {
-    /// Returns the total number of write calls.
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.writes_by_kind().values().sum()
     }
 
-    /// Returns the counts of the write calls, by kind.
     #[must_use]
     pub fn writes_by_kind(&self) -> BTreeMap<String, u64> {
         let is_read = |call: &str| call.starts_with("GET ") || call.starts_with("WATCH ");
@@ -37,7 +35,6 @@ impl CallCounts {
         kubernetes.chain(etcd).map(|(call, count)| (call.clone(), *count)).collect()
     }
 
-    /// Returns the calls made since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         Self {

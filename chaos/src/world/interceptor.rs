@@ -34,7 +34,7 @@ pub struct OperatorInterceptor {
 struct InterceptorState {
     rules: Vec<ActiveRule>,
     /// The number of rules added so far, used to assign rule IDs.
-    ruled: u64,
+    last_id: u64,
     kills: Vec<PendingKill>,
     /// The stale API server that cache reads are redirected to, if any.
     reads: Option<String>,
@@ -42,8 +42,8 @@ struct InterceptorState {
     candidates: u64,
     /// Requests that no operator may send.
     forbidden_acts: Vec<ForbiddenAct>,
-    lately: WriteRateTracker,
-    met: BTreeMap<String, u64>,
+    write_rates: WriteRateTracker,
+    situations: BTreeMap<String, u64>,
 }
 
 struct ActiveRule {
@@ -54,7 +54,7 @@ struct ActiveRule {
 }
 
 struct PendingKill {
-    moment: CallTiming,
+    timing: CallTiming,
     left: u32,
     call: OperatorCall,
 }
@@ -75,12 +75,12 @@ impl OperatorInterceptor {
     /// Returns how often each coverage situation occurred.
     #[must_use]
     pub fn situation_counts(&self) -> BTreeMap<String, u64> {
-        self.state.lock().met.clone()
+        self.state.lock().situations.clone()
     }
 
     /// Kills the operator just before or after its `nth` call of this kind, counted from now.
-    pub fn kill_at(&self, moment: CallTiming, nth: u32, call: OperatorCall) {
-        self.state.lock().kills.push(PendingKill { moment, left: nth, call });
+    pub fn kill_at(&self, timing: CallTiming, nth: u32, call: OperatorCall) {
+        self.state.lock().kills.push(PendingKill { timing, left: nth, call });
     }
 
     pub fn cancel_kills(&self) {
@@ -94,8 +94,8 @@ impl OperatorInterceptor {
         trace: Option<Trace>,
     ) -> u64 {
         let mut state = self.state.lock();
-        state.ruled += 1;
-        let number = state.ruled;
+        state.last_id += 1;
+        let number = state.last_id;
         state.rules.push(ActiveRule { number, rule: Box::new(rule), trace });
         number
     }
@@ -119,8 +119,8 @@ impl Interceptor for OperatorInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let mut state = self.state.lock();
         state.track_write_rate(call, self.began.elapsed());
-        if let Some(moment) = state.due_kill(call) {
-            return match moment {
+        if let Some(timing) = state.due_kill(call) {
+            return match timing {
                 CallTiming::Before => InterceptDecision::DieBefore,
                 CallTiming::After => InterceptDecision::DieAfter,
             };
@@ -164,12 +164,12 @@ pub const STALE_READ_SITUATION: &str = "the operator read what was true no more"
 
 /// Returns the name of the coverage situation in which the operator was killed before or after `call`.
 #[must_use]
-pub fn kill_situation_name(moment: CallTiming, call: OperatorCall) -> String {
-    let moment = match moment {
+pub fn kill_situation_name(timing: CallTiming, call: OperatorCall) -> String {
+    let timing = match timing {
         CallTiming::Before => "before",
         CallTiming::After => "after",
     };
-    format!("the operator died {moment} a {call}")
+    format!("the operator died {timing} a {call}")
 }
 
 /// Whether a read fills a cache: a watch, or the paginated list that precedes it.
@@ -179,7 +179,7 @@ fn is_cache_read(call: &OutgoingCall) -> bool {
 
 impl InterceptorState {
     fn count_situation(&mut self, what: String) {
-        *self.met.entry(what).or_default() += 1;
+        *self.situations.entry(what).or_default() += 1;
     }
 
     /// Records a write to detect write storms. Skips Leases, which are renewed constantly, and creations, which have no
@@ -190,7 +190,7 @@ impl InterceptorState {
             && !call.name.starts_with("POST ");
         if changes && !call.name.ends_with(" leases") {
             let object = call.path.split('?').next().unwrap_or_default();
-            self.forbidden_acts.extend(self.lately.record_write(object, at));
+            self.forbidden_acts.extend(self.write_rates.record_write(object, at));
         }
     }
 
@@ -200,13 +200,13 @@ impl InterceptorState {
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
             kill.left -= 1;
             if kill.left == 0 {
-                due = Some(kill.moment);
+                due = Some(kill.timing);
             }
         }
         self.kills.retain(|kill| kill.left > 0);
         for (_, kind) in OperatorCall::ALL.iter().filter(|(_, kind)| is_call_of_kind(*kind, call)) {
-            if let Some(moment) = due {
-                self.count_situation(kill_situation_name(moment, *kind));
+            if let Some(timing) = due {
+                self.count_situation(kill_situation_name(timing, *kind));
             }
         }
         due
@@ -218,23 +218,23 @@ impl InterceptorState {
         }
         self.candidates += 1;
         let odd = self.candidates % 2 == 1;
-        let ruled = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
+        let decided = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
         // The most severe decision wins: a delay must not override a rejection.
-        let ruled = ruled.max_by_key(|(_, ruling)| match ruling {
+        let decided = decided.max_by_key(|(_, decision)| match decision {
             InterceptDecision::Late(by) => (0, *by),
             InterceptDecision::LoseAnswer => (1, Duration::ZERO),
             _ => (2, Duration::ZERO),
         });
-        let Some((imposed, ruling)) = ruled else { return InterceptDecision::Pass };
-        let what = match &ruling {
-            InterceptDecision::Refuse(refusal) => format!("refused with {}", refusal.code),
+        let Some((imposed, decision)) = decided else { return InterceptDecision::Pass };
+        let what = match &decision {
+            InterceptDecision::Refuse(error) => format!("refused with {}", error.code),
             InterceptDecision::LoseAnswer => "gets no answer".to_owned(),
-            _ => return ruling,
+            _ => return decision,
         };
         if let Some(trace) = &imposed.trace {
             trace.record("operator", format!("{} {} {what}", call.name, call.path));
         }
-        ruling
+        decision
     }
 }
 
@@ -244,7 +244,6 @@ pub fn reject_call(code: u16, reason: &'static str, message: &str) -> InterceptD
     InterceptDecision::Refuse(InjectedError { code, reason, message: message.to_owned() })
 }
 
-/// Whether the delete options have a UID precondition.
 fn has_uid_precondition(options: &Bytes) -> bool {
     let options: Value = serde_json::from_slice(options).unwrap_or_default();
     let options = options.get("deleteOptions").unwrap_or(&options);
@@ -256,7 +255,6 @@ fn is_deletion(call: &OutgoingCall) -> bool {
     call.name.starts_with("DELETE ") || call.name == "POST pods/eviction"
 }
 
-/// Whether the outgoing call is of this kind.
 fn is_call_of_kind(kind: OperatorCall, call: &OutgoingCall) -> bool {
     let kubernetes = |resource: &str| {
         let (verb, of) = call.name.split_once(' ').unwrap_or_default();
@@ -301,67 +299,67 @@ mod tests {
 
     #[test]
     fn the_operator_dies_at_the_chosen_call_and_only_once() {
-        let wire = OperatorInterceptor::default();
-        wire.kill_at(CallTiming::After, 2, OperatorCall::MemberAdd);
+        let interceptor = OperatorInterceptor::default();
+        interceptor.kill_at(CallTiming::After, 2, OperatorCall::MemberAdd);
         let add = call(Etcd, "MemberAdd");
-        let rulings = [
-            wire.rule(&call(Etcd, "MemberList")),
-            wire.rule(&add),
-            wire.rule(&call(Kubernetes, "PATCH configmaps")),
-            wire.rule(&add),
-            wire.rule(&add),
+        let decisions = [
+            interceptor.rule(&call(Etcd, "MemberList")),
+            interceptor.rule(&add),
+            interceptor.rule(&call(Kubernetes, "PATCH configmaps")),
+            interceptor.rule(&add),
+            interceptor.rule(&add),
         ];
-        assert_eq!(rulings, [Pass, Pass, Pass, DieAfter, Pass]);
+        assert_eq!(decisions, [Pass, Pass, Pass, DieAfter, Pass]);
     }
 
     #[test]
     fn a_rule_may_spare_every_other_write_and_reads() {
-        let wire = OperatorInterceptor::default();
+        let interceptor = OperatorInterceptor::default();
         let conflict = |call: &OutgoingCall, odd| {
             (odd && call.writes)
                 .then(|| reject_call(409, "Conflict", "the object has been modified"))
         };
-        let number = wire.add_rule(conflict, None);
+        let number = interceptor.add_rule(conflict, None);
         let patch = call(Kubernetes, "PATCH statefulsets");
-        assert!(matches!(wire.rule(&patch), Refuse(it) if it.code == 409));
-        assert_eq!(wire.rule(&patch), Pass);
-        assert_eq!(wire.rule(&call(Kubernetes, "GET pods")), Pass);
-        wire.remove_rule(number);
-        assert_eq!(wire.rule(&patch), Pass);
+        assert!(matches!(interceptor.rule(&patch), Refuse(it) if it.code == 409));
+        assert_eq!(interceptor.rule(&patch), Pass);
+        assert_eq!(interceptor.rule(&call(Kubernetes, "GET pods")), Pass);
+        interceptor.remove_rule(number);
+        assert_eq!(interceptor.rule(&patch), Pass);
     }
 
     #[test]
     fn deletion_without_uid_is_forbidden() {
-        let wire = OperatorInterceptor::default();
+        let interceptor = OperatorInterceptor::default();
         let delete = call(Kubernetes, "DELETE pods");
         let guarded = Bytes::from_static(br#"{"preconditions": {"uid": "u"}}"#);
-        assert_eq!(wire.request(&delete, &guarded), None);
-        assert!(wire.forbidden_acts().is_empty());
-        wire.request(&delete, &Bytes::from_static(b"{}"));
-        assert_eq!(wire.forbidden_acts().len(), 1);
+        assert_eq!(interceptor.request(&delete, &guarded), None);
+        assert!(interceptor.forbidden_acts().is_empty());
+        interceptor.request(&delete, &Bytes::from_static(b"{}"));
+        assert_eq!(interceptor.forbidden_acts().len(), 1);
     }
 
     #[test]
     fn write_storm_is_forbidden() {
-        let wire = OperatorInterceptor::default();
+        let interceptor = OperatorInterceptor::default();
         let patch = call(Kubernetes, "PATCH pods");
-        (0..=MAX_WRITES).for_each(|_| drop(wire.rule(&patch)));
-        assert_eq!(wire.forbidden_acts().len(), 1);
+        (0..=MAX_WRITES).for_each(|_| drop(interceptor.rule(&patch)));
+        assert_eq!(interceptor.forbidden_acts().len(), 1);
     }
 
     #[test]
     fn only_cache_reads_are_redirected() {
-        let wire = OperatorInterceptor::default();
-        wire.redirect_reads(Some("stale:6443".to_owned()));
+        let interceptor = OperatorInterceptor::default();
+        interceptor.redirect_reads(Some("stale:6443".to_owned()));
         let read = |query: &str| OutgoingCall {
             path: format!("/api/v1/pods?{query}"),
             ..call(Kubernetes, "GET pods")
         };
         let watch = OutgoingCall { watches: true, ..read("watch=true") };
-        assert!(wire.detour(&watch).is_some());
-        assert!(wire.detour(&read("limit=500")).is_some());
-        assert!(wire.detour(&read("labelSelector=a%3Db")).is_none());
-        assert!(wire.detour(&call(Kubernetes, "PATCH pods")).is_none());
-        assert!(wire.detour(&call(Etcd, "MemberList")).is_none());
+        assert!(interceptor.detour(&watch).is_some());
+        assert!(interceptor.detour(&read("limit=500")).is_some());
+        assert!(interceptor.detour(&read("labelSelector=a%3Db")).is_none());
+        assert!(interceptor.detour(&call(Kubernetes, "PATCH pods")).is_none());
+        assert!(interceptor.detour(&call(Etcd, "MemberList")).is_none());
     }
 }

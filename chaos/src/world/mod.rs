@@ -41,7 +41,6 @@ pub const NAMESPACE: &str = "default";
 /// The name of the PVC that stores backups. No other object uses this name.
 pub const BACKUP_PVC_NAME: &str = "backups";
 
-/// A network fault on a member's traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetworkFault {
     /// Packets to the member, from it, or both are dropped.
@@ -132,7 +131,6 @@ pub trait World: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the interceptor for the operator's calls.
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         Err(unsupported_error(""))
     }
@@ -147,7 +145,6 @@ pub trait World: Send + Sync {
         Err(unsupported_error(""))
     }
 
-    /// Freezes the operator's process.
     async fn pause_operator(&self, _: &ActiveFault) -> WorldResult {
         Err(unsupported_error(""))
     }
@@ -192,15 +189,12 @@ pub type WorldResult = Result<(), WorldOperationError>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum WorldOperationError {
-    /// A Kubernetes request failed or was rejected.
     #[error("failed to {doing}: {why}")]
     Kubernetes { doing: String, why: String },
     #[error("etcd request failed: {0}")]
     Etcd(String),
-    /// A command on the host machine failed.
     #[error("failed to run {doing}: {why}")]
     Host { doing: String, why: String },
-    /// The world does not support the operation.
     #[error("the world `{world}` cannot do this: {what}")]
     CannotDo { world: &'static str, what: String },
 }

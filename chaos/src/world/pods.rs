@@ -20,7 +20,6 @@ const S3_HOST: &str = "s3.test";
 const S3_PORT: u16 = 9000;
 const BUCKET: &str = "backups";
 
-/// The pods of a simulated world.
 pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
@@ -32,7 +31,6 @@ pub struct SimPods {
 }
 
 impl SimPods {
-    /// Creates a handle to the pods of `sim` on the network `net`.
     #[must_use]
     pub fn new(sim: &SimWorld, net: SimNet) -> Self {
         let store = StoreFaults::default();

@@ -45,16 +45,15 @@ pub struct StoreFaults {
 impl StoreFaults {
     /// Returns a hook that wraps the pods' backup store mount with these faults.
     pub(super) fn mount_wrapper(&self) -> Arc<VolumeWrapper> {
-        let trouble = self.clone();
+        let faults = self.clone();
         Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
             match path {
-                STORE_MOUNT => Arc::new(FaultyStore { store, trouble: trouble.clone() }),
+                STORE_MOUNT => Arc::new(FaultyStore { store, faults: faults.clone() }),
                 _ => store,
             }
         })
     }
 
-    /// Sets how long the transfer of a snapshot takes without a fault.
     pub fn set_snapshot_time(&self, time: Duration) {
         *self.snapshot_time.lock() = time;
     }
@@ -100,11 +99,10 @@ impl s3::S3FaultSource for StoreFaults {
     }
 }
 
-/// An [`ObjectStore`] wrapper that applies [`StoreFaults`].
 #[derive(Debug)]
 struct FaultyStore {
     store: Arc<dyn ObjectStore>,
-    trouble: StoreFaults,
+    faults: StoreFaults,
 }
 
 impl fmt::Display for FaultyStore {
@@ -121,7 +119,7 @@ impl ObjectStore for FaultyStore {
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        self.trouble.simulate_transfer(location).await?;
+        self.faults.simulate_transfer(location).await?;
         self.store.put_opts(location, payload, options).await
     }
 
@@ -130,15 +128,15 @@ impl ObjectStore for FaultyStore {
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        self.trouble.simulate_transfer(location).await?;
+        self.faults.simulate_transfer(location).await?;
         self.store.put_multipart_opts(location, options).await
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         if options.head {
-            self.trouble.check_available()?;
+            self.faults.check_available()?;
         } else {
-            self.trouble.simulate_transfer(location).await?;
+            self.faults.simulate_transfer(location).await?;
         }
         self.store.get_opts(location, options).await
     }
@@ -147,26 +145,26 @@ impl ObjectStore for FaultyStore {
         &self,
         locations: BoxStream<'static, Result<Path>>,
     ) -> BoxStream<'static, Result<Path>> {
-        match self.trouble.check_available() {
+        match self.faults.check_available() {
             Ok(()) => self.store.delete_stream(locations),
             Err(error) => error_stream(error),
         }
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        match self.trouble.check_available() {
+        match self.faults.check_available() {
             Ok(()) => self.store.list(prefix),
             Err(error) => error_stream(error),
         }
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.trouble.check_available()?;
+        self.faults.check_available()?;
         self.store.list_with_delimiter(prefix).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.trouble.check_available()?;
+        self.faults.check_available()?;
         self.store.copy_opts(from, to, options).await
     }
 }
@@ -184,35 +182,35 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn store_faults_apply_only_while_active() {
-        let trouble = StoreFaults::default();
-        let store = trouble.mount_wrapper()(STORE_MOUNT, Arc::new(InMemory::new()));
+        let faults = StoreFaults::default();
+        let store = faults.mount_wrapper()(STORE_MOUNT, Arc::new(InMemory::new()));
         let put = async |file: &str| {
             let (began, path) = (Instant::now(), Path::from(file));
             let done = store.put(&path, "a".into()).await;
             done.map(|_| began.elapsed())
         };
         assert_eq!(put("a.db").await.ok(), Some(Duration::ZERO));
-        trouble.slow.store(true, Relaxed);
+        faults.slow.store(true, Relaxed);
         assert_eq!(put("b.db").await.ok(), Some(SLOW_TRANSFER_DELAY));
         assert_eq!(put("b.json").await.ok(), Some(Duration::ZERO));
-        trouble.away.store(true, Relaxed);
+        faults.away.store(true, Relaxed);
         assert!(put("c.json").await.is_err());
-        trouble.away.store(false, Relaxed);
+        faults.away.store(false, Relaxed);
         assert!(put("c.json").await.is_ok());
     }
 
     #[test]
     fn the_bucket_has_the_same_speed_and_faults() {
         use s3::S3FaultSource;
-        let trouble = StoreFaults::default();
-        trouble.set_snapshot_time(Duration::from_secs(10));
-        assert_eq!(trouble.delay("PUT", "/backups/a.db.zst"), Duration::from_secs(10));
-        assert_eq!(trouble.delay("GET", "/backups/a.json"), Duration::from_millis(100));
-        assert_eq!(trouble.delay("HEAD", "/backups/a.db"), Duration::ZERO);
-        trouble.slow.store(true, Relaxed);
-        assert_eq!(trouble.delay("GET", "/backups/a.db"), SLOW_TRANSFER_DELAY);
-        assert_eq!(trouble.trouble(), s3::S3Fault::None);
-        trouble.away.store(true, Relaxed);
-        assert_eq!(trouble.trouble(), s3::S3Fault::Unavailable);
+        let faults = StoreFaults::default();
+        faults.set_snapshot_time(Duration::from_secs(10));
+        assert_eq!(faults.delay("PUT", "/backups/a.db.zst"), Duration::from_secs(10));
+        assert_eq!(faults.delay("GET", "/backups/a.json"), Duration::from_millis(100));
+        assert_eq!(faults.delay("HEAD", "/backups/a.db"), Duration::ZERO);
+        faults.slow.store(true, Relaxed);
+        assert_eq!(faults.delay("GET", "/backups/a.db"), SLOW_TRANSFER_DELAY);
+        assert_eq!(faults.trouble(), s3::S3Fault::None);
+        faults.away.store(true, Relaxed);
+        assert_eq!(faults.trouble(), s3::S3Fault::Unavailable);
     }
 }

@@ -35,8 +35,9 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
         // Conditions have no `observedGeneration` before the cluster has started.
         it.get("observedGeneration").is_none_or(|it| *it == cluster["metadata"]["generation"])
     });
-    let mut said = current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
-    said.find(|(reason, _)| {
+    let mut reasons =
+        current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
+    reasons.find(|(reason, _)| {
         INVALID_SPEC_REASONS.contains(reason) || STATE_REJECTION_REASONS.contains(reason)
     })
 }
@@ -65,14 +66,15 @@ impl SpecOracle {
     /// EtcdCluster as JSON.
     pub(crate) fn check(
         &mut self,
-        look: &Observation,
+        observed: &Observation,
         cluster: &Value,
         has_fault: bool,
     ) -> Option<Violation> {
-        let resource = look.resource.as_ref().filter(|_| !self.was_pruned)?;
-        let broken = |invariant, evidence| Violation { invariant, at: look.at, evidence };
-        let rejected = self.check_spec_accepted(look.at, resource.generation, cluster, has_fault);
-        let upgraded = self.check_upgrade_approved(look, resource, cluster);
+        let resource = observed.resource.as_ref().filter(|_| !self.was_pruned)?;
+        let broken = |invariant, evidence| Violation { invariant, at: observed.at, evidence };
+        let rejected =
+            self.check_spec_accepted(observed.at, resource.generation, cluster, has_fault);
+        let upgraded = self.check_upgrade_approved(observed, resource, cluster);
         let rejected = rejected.map(|it| broken(VALID_SPEC_IS_ACCEPTED, it));
         rejected.or(upgraded.map(|it| broken(UPGRADE_WAITS_FOR_WINDOW, it)))
     }
@@ -100,7 +102,7 @@ impl SpecOracle {
 
     fn check_upgrade_approved(
         &mut self,
-        look: &Observation,
+        observed: &Observation,
         resource: &ObservedCluster,
         cluster: &Value,
     ) -> Option<String> {
@@ -112,13 +114,14 @@ impl SpecOracle {
             || resource.annotations.contains_key(RESTORE_ANNOTATION);
         if !resource.awaits_approval || has_windows || restarts_anyway {
             self.frozen_version = None;
-        } else if look.check_converged(resource.wanted).is_ok() && spec_rejection(cluster).is_none()
+        } else if observed.check_converged(resource.wanted).is_ok()
+            && spec_rejection(cluster).is_none()
         {
             let frozen = self.frozen_version.take().filter(|(uid, _)| *uid == resource.uid);
             self.frozen_version = frozen.or(Some((resource.uid.clone(), resource.version.clone())));
         }
         let (_, frozen) = self.frozen_version.as_ref().filter(|(uid, _)| *uid == resource.uid)?;
-        let evidence = look.pods.iter().find_map(|pod| {
+        let evidence = observed.pods.iter().find_map(|pod| {
             let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
             Some(format!(
                 "{} changed from etcd {frozen} to {version} without a maintenance approval",
@@ -167,11 +170,11 @@ mod tests {
                 "metadata": {"generation": generation}, "spec": {"size": size},
                 "status": {"conditions": [condition]},
             });
-            let (mut oracle, mut look) =
+            let (mut oracle, mut observed) =
                 (SpecOracle::default(), observation("3.6.17", "3.6.17", false));
-            assert_eq!(oracle.check(&look, &cluster, false), None);
-            look.at += RECONCILE_TIMEOUT;
-            oracle.check(&look, &cluster, false).map(|it| it.invariant)
+            assert_eq!(oracle.check(&observed, &cluster, false), None);
+            observed.at += RECONCILE_TIMEOUT;
+            oracle.check(&observed, &cluster, false).map(|it| it.invariant)
         };
         assert_eq!(
             [broken(3, 1), broken(4, 1), broken(12, 1)],
@@ -183,13 +186,13 @@ mod tests {
     #[test]
     fn a_new_version_needs_an_approval() {
         let broken = |is_approved: bool| {
-            let looks = [
+            let steps = [
                 observation("3.5.21", "3.5.21", true),
                 observation("3.5.21", "3.6.17", !is_approved),
                 observation("3.6.17", "3.6.17", !is_approved),
             ];
             let mut oracle = SpecOracle::default();
-            looks.iter().find_map(|it| oracle.check(it, &json!({}), false)).map(|it| it.invariant)
+            steps.iter().find_map(|it| oracle.check(it, &json!({}), false)).map(|it| it.invariant)
         };
         assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WAITS_FOR_WINDOW), None]);
     }

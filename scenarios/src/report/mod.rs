@@ -25,7 +25,6 @@ use crate::scenario::run_options::unexpected_pass_message;
 /// diagrams extend this far.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
-/// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
@@ -143,7 +142,6 @@ pub struct Report {
     /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
-    /// Wall-clock duration.
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// Hash of the trace, if the world is deterministic.
@@ -225,13 +223,11 @@ pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String>
 /// Deterministic measures of a simulation's work: identical for the same build and seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct SimulationCost {
-    /// Number of task polls.
     pub polls: u64,
     /// Number of packets sent on the simulated network.
     pub packets: u64,
 }
 
-/// The result of one scenario step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StepReport {
     pub title: String,
@@ -241,7 +237,6 @@ pub struct StepReport {
     /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
-    /// Wall-clock duration.
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// The operator's API calls during the step, or `None` if the world does not count them.

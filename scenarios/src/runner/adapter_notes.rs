@@ -30,8 +30,8 @@ impl ScenarioRun<'_> {
     /// exit when they lose their Lease or the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
-            let aspect = Some(CheckCategory::GetsThere);
-            return Err(RunFailure { verdict: Verdict::Crash, reason, aspect });
+            let category = Some(CheckCategory::GetsThere);
+            return Err(RunFailure { verdict: Verdict::Crash, reason, category });
         }
         self.log_timeline(format!("{reason} during a fault and will be restarted"));
         Ok(())
@@ -39,10 +39,10 @@ impl ScenarioRun<'_> {
 
     /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
     pub(super) async fn read_back_after_failure(&mut self) {
-        if self.user.world.program().is_some() && self.settled_history.is_empty() {
+        if self.user.world.program().is_some() && self.history_violations.is_empty() {
             match self.user.read_back(&self.current_history()).await {
-                Ok(read) => self.settled_history.extend(read.lost.into_iter().take(1)),
-                Err(_) => self.noted.unread = true,
+                Ok(read) => self.history_violations.extend(read.lost.into_iter().take(1)),
+                Err(_) => self.findings.unread = true,
             }
         }
     }
@@ -66,14 +66,14 @@ impl ScenarioRun<'_> {
         let readings = all
             .filter(|(key, _)| *key != "read.memory")
             .map(|(key, it)| (key, it.evaluation_summary()));
-        let told = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
+        let warnings = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
             // 0 or `false` can be a valid reading, except for the `pods` selector.
             let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
             Some(format!(
                 "adapter: `{key}` never returned a value ({last}); test it with `scenarios adapter`"
             ))
         });
-        told.collect()
+        warnings.collect()
     }
 
     fn operator_log(&self) -> Vec<String> {
@@ -82,23 +82,23 @@ impl ScenarioRun<'_> {
 
     pub(super) async fn adapter_notes(&self, ended: &StepResult) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
-        let acts = self.user.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
+        let acts = self.user.world.wire().map(|it| it.forbidden_acts()).unwrap_or_default();
         let acts = acts.iter().filter_map(|act| match act {
             ForbiddenAct::BlindDeletion(_) => Some("deletes objects without a UID precondition"),
             ForbiddenAct::WriteStorm(_) => Some("writes the same object in a hot loop"),
             ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
         });
         let restless =
-            self.noted.is_restless.then_some("keeps making API calls while the cluster is idle");
+            self.findings.is_restless.then_some("keeps making API calls while the cluster is idle");
         let unscored: BTreeSet<_> = acts.chain(restless).collect();
         let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
         Some(AdapterNotes {
             left_out: Vec::new(),
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
-            unread: self.noted.unread,
-            stopped_by: ended.as_ref().err().and_then(|it| it.aspect),
-            overstated_ms: u64::try_from(self.noted.ready.longest_overcount().as_millis())
+            unread: self.findings.unread,
+            stopped_by: ended.as_ref().err().and_then(|it| it.category),
+            overstated_ms: u64::try_from(self.findings.ready.longest_overcount().as_millis())
                 .unwrap_or(u64::MAX),
         })
     }

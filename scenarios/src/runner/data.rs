@@ -22,9 +22,9 @@ impl ScenarioRun<'_> {
             }
             Expectation::BackupNames { text, within } => {
                 let lacks = async |user: &User| {
-                    let said = user.check_backup_complete().await?;
-                    let said = said.unwrap_or_else(|| "it is complete".to_owned());
-                    Ok((!said.contains(text)).then_some(said))
+                    let state = user.check_backup_complete().await?;
+                    let state = state.unwrap_or_else(|| "it is complete".to_owned());
+                    Ok((!state.contains(text)).then_some(state))
                 };
                 self.wait_until_complete(expectation, *within, lacks).await
             }

@@ -43,7 +43,7 @@ impl ScenarioRun<'_> {
     pub(super) async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
         match expectation {
             Expectation::Members { count, within } => {
-                let settled = |look: &Observation| look.check_converged(*count);
+                let settled = |observed: &Observation| observed.check_converged(*count);
                 self.wait_for(expectation, within.duration(), settled).await
             }
             Expectation::Stays { count, lasting } => {
@@ -59,13 +59,13 @@ impl ScenarioRun<'_> {
                 self.wait_for_deletion(expectation, *within, true).await
             }
             Expectation::Condition { kind, holds, within } => {
-                let said = |look: &Observation| {
+                let reported = |observed: &Observation| {
                     if *kind == Condition::Ready {
-                        check_status_is_current(look)?;
+                        check_status_is_current(observed)?;
                     }
-                    check_condition(look, kind.type_name(), *holds)
+                    check_condition(observed, kind.type_name(), *holds)
                 };
-                self.wait_for(expectation, within.duration(), said).await
+                self.wait_for(expectation, within.duration(), reported).await
             }
             Expectation::Tenant { admitted, within } => {
                 let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
@@ -80,7 +80,7 @@ impl ScenarioRun<'_> {
             | Expectation::MomentReadable => self.check_data_expectation(expectation).await,
             Expectation::Drilled { within } => self.wait_for_drill(expectation, *within).await,
             Expectation::StatusNames { text, within } => {
-                let named = |look: &Observation| check_status_mentions(look, text);
+                let named = |observed: &Observation| check_status_mentions(observed, text);
                 self.wait_for(expectation, within.duration(), named).await
             }
             Expectation::Oracle { oracle, .. } => {
@@ -110,13 +110,13 @@ impl ScenarioRun<'_> {
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
         self.observe().await?;
         let before = self.last.as_ref().and_then(last_passed_drill);
-        let another = |look: &Observation| {
-            let missing = match last_passed_drill(look) {
+        let another = |observed: &Observation| {
+            let missing = match last_passed_drill(observed) {
                 Some(now) if Some(&now) != before.as_ref() => return Ok(()),
                 Some(last) => format!("no drill has passed since {last}"),
                 None => "no drill has finished yet, or the last one failed".to_owned(),
             };
-            Err(format!("{missing}; {}", describe_conditions(look)))
+            Err(format!("{missing}; {}", describe_conditions(observed)))
         };
         self.wait_for(expectation, within.duration(), another).await
     }
@@ -178,7 +178,7 @@ impl ScenarioRun<'_> {
         if at >= deadline {
             return Err(not_met_in_time(expectation, &missing));
         }
-        (self.tell)(RunEvent::Waiting { at, missing });
+        (self.emit)(RunEvent::Waiting { at, missing });
         self.advance_time(deadline - at).await
     }
 
@@ -195,17 +195,17 @@ impl ScenarioRun<'_> {
         let mut excused = false;
         while self.user.elapsed() < over + REELECTION_GRACE_PERIOD {
             self.observe().await?;
-            let Some(look) = &self.last else { continue };
-            let leaves_out = look.resource.as_ref().is_some_and(|it| it.ready < count);
-            excused |= leaves_out && Some(look.at) < left_out_until;
-            excused |= look.check_members_agree(count).is_err();
+            let Some(observed) = &self.last else { continue };
+            let leaves_out = observed.resource.as_ref().is_some_and(|it| it.ready < count);
+            excused |= leaves_out && Some(observed.at) < left_out_until;
+            excused |= observed.check_members_agree(count).is_err();
             if !excused {
-                let settled = look.check_converged(count);
+                let settled = observed.check_converged(count);
                 settled.map_err(|missing| stopped_holding(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
-        let settled = |look: &Observation| look.check_converged(count);
+        let settled = |observed: &Observation| observed.check_converged(count);
         self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
@@ -231,17 +231,18 @@ impl ScenarioRun<'_> {
         let mut calls = None;
         loop {
             self.observe().await?;
-            let Some(look) = &self.last else { continue };
-            look.check_converged(count)
+            let Some(observed) = &self.last else { continue };
+            observed
+                .check_converged(count)
                 .map_err(|missing| stopped_holding(expectation, &missing))?;
-            let before = first.get_or_insert_with(|| look.clone());
-            if pod_identities(before) != pod_identities(look) {
+            let before = first.get_or_insert_with(|| observed.clone());
+            if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";
                 return Err(stopped_holding(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
-            let schedules = look.resource.as_ref().is_some_and(|it| it.has_scheduled_backups());
+            let schedules = observed.resource.as_ref().is_some_and(|it| it.has_scheduled_backups());
             if calls.is_none() && at >= rests && !schedules {
                 calls = self.user.world.calls().map(|calls| (at, calls));
             }
@@ -253,13 +254,13 @@ impl ScenarioRun<'_> {
                 let made = now.since(&before).kubernetes;
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
-                    self.noted.is_restless |= rest.is_err();
+                    self.findings.is_restless |= rest.is_err();
                     return Ok(());
                 }
                 return rest.map_err(|what| stopped_holding(expectation, &what));
             }
             let missing = "nothing; checking that the cluster stays stable".to_owned();
-            (self.tell)(RunEvent::Waiting { at, missing });
+            (self.emit)(RunEvent::Waiting { at, missing });
             self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
         }
     }
@@ -322,49 +323,50 @@ impl ScenarioRun<'_> {
             },
         ));
         let lost = result.lost.first().cloned();
-        self.settled_history.extend(result.lost);
+        self.history_violations.extend(result.lost);
         lost.map_or(Ok(()), |violation| Err(safety_failure(expectation, &violation)))
     }
 }
 
 /// Fails unless the status's `observedGeneration` matches the current spec.
-fn check_status_is_current(look: &Observation) -> Result<(), String> {
-    let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
+fn check_status_is_current(observed: &Observation) -> Result<(), String> {
+    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let is_current = resource.observed_generation == Some(resource.generation);
     is_current.then_some(()).ok_or("the status does not reflect the latest spec yet".to_owned())
 }
 
-fn check_condition(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
-    let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
+fn check_condition(observed: &Observation, kind: &str, holds: bool) -> Result<(), String> {
+    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     match resource.condition(kind) {
-        Some(said) if said == holds => Ok(()),
-        Some(said) => Err(format!("the status says {kind}={said}")),
+        Some(reported) if reported == holds => Ok(()),
+        Some(reported) => Err(format!("the status says {kind}={reported}")),
         None => Err(format!("the status has no True or False value for condition {kind}")),
     }
 }
 
-fn check_status_mentions(look: &Observation, text: &str) -> Result<(), String> {
-    let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
+fn check_status_mentions(observed: &Observation, text: &str) -> Result<(), String> {
+    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     if resource.conditions.iter().any(|it| it.reason.contains(text) || it.message.contains(text)) {
         return Ok(());
     }
-    Err(describe_conditions(look))
+    Err(describe_conditions(observed))
 }
 
 /// Returns the completion time of the last drill, if it passed.
-pub(super) fn last_passed_drill(look: &Observation) -> Option<String> {
-    look.resource.as_ref()?.drilled.clone()
+pub(super) fn last_passed_drill(observed: &Observation) -> Option<String> {
+    observed.resource.as_ref()?.drilled.clone()
 }
 
-fn describe_conditions(look: &Observation) -> String {
-    let conditions = look.resource.iter().flat_map(|it| &it.conditions);
-    let said: Vec<String> = conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
-    format!("the status says: {}", said.join("; "))
+fn describe_conditions(observed: &Observation) -> String {
+    let conditions = observed.resource.iter().flat_map(|it| &it.conditions);
+    let reported: Vec<String> =
+        conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
+    format!("the status says: {}", reported.join("; "))
 }
 
 /// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
-fn pod_identities(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
-    let pods = look.pods.iter();
+fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
+    let pods = observed.pods.iter();
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 

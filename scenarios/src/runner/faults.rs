@@ -26,7 +26,6 @@ use crate::{
     scenario::Cluster,
 };
 
-/// Interval between retries while the API server is unavailable.
 const API_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ScenarioRun<'_> {
@@ -59,18 +58,18 @@ impl ScenarioRun<'_> {
         self.advance_time_with_interval(limit, OBSERVE_INTERVAL).await
     }
 
-    /// Like `advance_time`, with `look_every` as the observation interval.
+    /// Like `advance_time`, with `interval` as the observation interval.
     pub(super) async fn advance_time_with_interval(
         &mut self,
         limit: Duration,
-        look_every: Duration,
+        interval: Duration,
     ) -> StepResult {
         let now = self.user.elapsed();
         if let Some(traffic) = &self.traffic {
             traffic.set_rate_multiplier(self.faults.traffic_multiplier());
         }
         let due = self.faults.next_event_time().map_or(limit, |at| at.saturating_sub(now));
-        self.user.sleep_for(look_every.min(limit).min(due)).await;
+        self.user.sleep_for(interval.min(limit).min(due)).await;
         self.process_due_faults().await
     }
 
@@ -87,8 +86,8 @@ impl ScenarioRun<'_> {
 
     /// Moves link faults to recreated pods, so that the operator cannot escape a broken link by replacing a pod.
     async fn retarget_link_faults(&mut self) -> StepResult {
-        let Some(look) = &self.last else { return Ok(()) };
-        for (fault, before, now) in self.faults.retarget_links(look) {
+        let Some(observed) = &self.last else { return Ok(()) };
+        for (fault, before, now) in self.faults.retarget_links(observed) {
             self.log_timeline(format!("fault: `{fault}` continues on the new pod ({now})"));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
@@ -103,11 +102,11 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Retries `ask` on Kubernetes errors until the world's retry timeout. Keeps healing expired faults, because one of
+    /// Retries `request` on Kubernetes errors until the world's retry timeout. Keeps healing expired faults, because one of
     /// them may be the cause.
     pub(super) async fn with_retries<T>(
         &mut self,
-        ask: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
+        request: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
     ) -> Result<T, RunFailure> {
         let (user, cluster) = (self.user, &self.scenario.cluster);
         let deadline = user.elapsed() + user.world.patience();
@@ -116,7 +115,7 @@ impl ScenarioRun<'_> {
             let next = next.saturating_sub(user.elapsed());
             let answer = tokio::select! {
                 biased;
-                answer = ask(user, cluster) => Some(answer),
+                answer = request(user, cluster) => Some(answer),
                 () = user.sleep_for(next), if !user.world.patience().is_zero() => None,
             };
             match answer {
@@ -130,21 +129,21 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn start_fault(&mut self, fault: Fault, must: bool) -> StepResult {
+    async fn start_fault(&mut self, fault: Fault, is_required: bool) -> StepResult {
         let Some(target) = fault.target() else {
             let (world, nothing) = (&*self.user.world, Observation::default());
-            let look = self.last.as_ref().unwrap_or(&nothing);
-            if !(fault.definition().can_hit)(world, look, &FaultVictim::default()) {
-                return self.handle_missing_target(fault, must);
+            let observed = self.last.as_ref().unwrap_or(&nothing);
+            if !(fault.definition().can_hit)(world, observed, &FaultVictim::default()) {
+                return self.handle_missing_target(fault, is_required);
             }
-            return self.inject_fault(fault, None, must).await;
+            return self.inject_fault(fault, None, is_required).await;
         };
         let victims = self.choose_victims(&fault, target).await?;
         if victims.is_empty() {
-            return self.handle_missing_target(fault, must);
+            return self.handle_missing_target(fault, is_required);
         }
         for victim in victims {
-            self.inject_fault(fault, Some(victim), must).await?;
+            self.inject_fault(fault, Some(victim), is_required).await?;
         }
         Ok(())
     }
@@ -153,10 +152,10 @@ impl ScenarioRun<'_> {
         &mut self,
         fault: Fault,
         victim: Option<FaultVictim>,
-        must: bool,
+        is_required: bool,
     ) -> StepResult {
-        let whom = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
-        self.log_timeline(format!("fault: {fault}{whom}"));
+        let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
+        self.log_timeline(format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
         self.faults.count_firing(&fault);
         if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
@@ -165,11 +164,13 @@ impl ScenarioRun<'_> {
         self.declare_fault_damage(&fault);
         let cluster = &self.scenario.cluster;
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
-            Err(CannotDo { what, .. }) if self.leaves_out_what_cannot_be_done => {
+            Err(CannotDo { what, .. }) if self.skips_unsupported => {
                 self.log_timeline(format!("skipped, not supported in this world: {what}"));
                 return Ok(());
             }
-            Err(failed @ Kubernetes { .. }) if !must && !self.user.world.patience().is_zero() => {
+            Err(failed @ Kubernetes { .. })
+                if !is_required && !self.user.world.patience().is_zero() =>
+            {
                 self.log_timeline(format!("fault not injected: {failed}"));
                 return Ok(());
             }
@@ -181,7 +182,7 @@ impl ScenarioRun<'_> {
             done => done?,
         }
         self.record_fault(&fault, victim.as_ref());
-        self.unjudged.push(fault.to_string());
+        self.unchecked_faults.push(fault.to_string());
         self.faults.record_start(fault, victim, now);
         Ok(())
     }
@@ -198,17 +199,18 @@ impl ScenarioRun<'_> {
             }
             _ => BTreeMap::new(),
         };
-        let Some(look) = &self.last else { return Ok(Vec::new()) };
+        let Some(observed) = &self.last else { return Ok(Vec::new()) };
         let world = &*self.user.world;
         let choice =
             fault.derive_seed(world.seed(), self.faults.fire_count(fault)).derive("victim").0;
-        let can_hit = |victim: &FaultVictim| can_hit(fault, world, look, victim);
+        let can_hit = |victim: &FaultVictim| can_hit(fault, world, observed, victim);
         let mut victims: Vec<FaultVictim> = match fault.peer() {
-            Some(peer) => target.choose_link(peer, look, choice).into_iter().collect(),
+            Some(peer) => target.choose_link(peer, observed, choice).into_iter().collect(),
             None if target.accepts_any() && !target.is_group() => {
-                target.ranked_victims(look, choice).into_iter().find(can_hit).into_iter().collect()
+                let ranked = target.ranked_victims(observed, choice);
+                ranked.into_iter().find(can_hit).into_iter().collect()
             }
-            None => target.find_all_victims(look, &zones),
+            None => target.find_all_victims(observed, &zones),
         };
         victims.retain(can_hit);
         if fault.definition().place == FaultLocation::Node {
@@ -226,8 +228,8 @@ impl ScenarioRun<'_> {
         *self.situations.entry(met).or_default() += 1;
         let about =
             if fault.duration().is_some() { MarkerKind::FaultBegins } else { MarkerKind::Fault };
-        let whom = victim.map(|victim| victim.pod.clone());
-        self.emit_marker(about, fault.to_string(), whom);
+        let pod = victim.map(|victim| victim.pod.clone());
+        self.emit_marker(about, fault.to_string(), pod);
     }
 
     /// Tells the invariants and oracles what a fault is about to damage.
@@ -239,21 +241,21 @@ impl ScenarioRun<'_> {
             self.destroyed = Some(self.user.elapsed());
         }
         if let Some(damage) = fault.definition().damage {
-            self.watch.allow_for(damage);
+            self.monitor.allow_for(damage);
         }
     }
 
-    fn handle_missing_target(&mut self, fault: Fault, must: bool) -> StepResult {
-        if fault.picks_victim_at_injection() && !must {
+    fn handle_missing_target(&mut self, fault: Fault, is_required: bool) -> StepResult {
+        if fault.picks_victim_at_injection() && !is_required {
             self.faults.postpone(fault);
             return Ok(());
         }
-        let pods = self.last.iter().flat_map(|look| look.all_pods());
+        let pods = self.last.iter().flat_map(|observed| observed.all_pods());
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target; existing pods: {there}");
         self.log_timeline(format!("fault: {reason}"));
-        if must && !fault.picks_victim_at_injection() {
+        if is_required && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
         self.record_missed_fault(&fault);
@@ -272,8 +274,8 @@ impl ScenarioRun<'_> {
                 healed?;
                 self.log_timeline(format!("fault ended: {fault}"));
                 self.faults.record_end(victim, self.user.elapsed());
-                let whom = victim.map(|victim| victim.pod.clone());
-                self.emit_marker(MarkerKind::FaultEnds, fault.to_string(), whom);
+                let pod = victim.map(|victim| victim.pod.clone());
+                self.emit_marker(MarkerKind::FaultEnds, fault.to_string(), pod);
             }
         }
         Ok(())
@@ -282,12 +284,13 @@ impl ScenarioRun<'_> {
 
 /// Whether the fault can target this member. A fault that chooses its own target skips members on which it would have
 /// no effect.
-fn can_hit(fault: &Fault, world: &dyn World, look: &Observation, victim: &FaultVictim) -> bool {
-    let row = fault.definition();
-    let has_effect = if row.place == FaultLocation::Node || row.destroys_data {
+fn can_hit(fault: &Fault, world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
+    let definition = fault.definition();
+    let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {
         !victim.node.is_empty()
     } else {
-        look.pods.iter().any(|pod| pod.uid == victim.uid && pod.running)
+        observed.pods.iter().any(|pod| pod.uid == victim.uid && pod.running)
     };
-    (has_effect || !fault.picks_victim_at_injection()) && (row.can_hit)(world, look, victim)
+    (has_effect || !fault.picks_victim_at_injection())
+        && (definition.can_hit)(world, observed, victim)
 }

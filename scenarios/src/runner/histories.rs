@@ -47,8 +47,9 @@ impl CompletedHistories {
 /// writes use no deletes either.
 fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
     let scenario = &request.scenario;
-    let has =
-        |wanted: Instruction| scenario.steps.iter().any(|it| it.instructions.contains(&wanted));
+    let has = |instruction: Instruction| {
+        scenario.steps.iter().any(|it| it.instructions.contains(&instruction))
+    };
     let compares_later = has(Instruction::Expect(Expectation::MomentReadable))
         || scenario.finally.contains(&Expectation::MomentReadable);
     let may_note = request.soak.is_some() || has(RECORD_RESTORE_TARGET.once());
@@ -71,7 +72,7 @@ impl ScenarioRun<'_> {
     /// Checks the history of clients that have stopped, and records the result.
     pub(super) fn end_history(&mut self, history: &History) {
         let CheckResults { violations, undecided } = self.verify_history(history);
-        self.settled_history.extend(violations);
+        self.history_violations.extend(violations);
         let ended = &mut self.ended_histories;
         ended.undecided = ended.undecided.take().or(undecided.into_iter().next());
         if let Some(kept) = &mut ended.kept {

@@ -41,7 +41,6 @@ use crate::{
     },
 };
 
-/// Interval between observations of the cluster.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The result of an action or a check.
@@ -53,27 +52,27 @@ struct RunFailure {
     verdict: Verdict,
     reason: String,
     /// The category of the operator's failure, or `None` if the world or the scenario is the cause.
-    aspect: Option<CheckCategory>,
+    category: Option<CheckCategory>,
 }
 
 impl RunFailure {
     /// Creates a failure without a category. `ScenarioRun::check_expectation` sets one for failed expectations.
     fn new(verdict: Verdict, reason: String) -> Self {
-        Self { verdict, reason, aspect: None }
+        Self { verdict, reason, category: None }
     }
 }
 
 impl From<WorldOperationError> for RunFailure {
     fn from(failed: WorldOperationError) -> Self {
-        let aspect =
+        let category =
             matches!(failed, WorldOperationError::Etcd(_)).then_some(CheckCategory::GetsThere);
-        Self { verdict: Verdict::Crash, reason: failed.to_string(), aspect }
+        Self { verdict: Verdict::Crash, reason: failed.to_string(), category }
     }
 }
 
-/// Runs the scenario, passing each event to `tell` as it happens.
-pub async fn run(user: &User, scenario: &Scenario, tell: &mut dyn FnMut(RunEvent)) -> RunOutcome {
-    run_with_soak(user, scenario, None, tell).await
+/// Runs the scenario, passing each event to `emit` as it happens.
+pub async fn run(user: &User, scenario: &Scenario, emit: &mut dyn FnMut(RunEvent)) -> RunOutcome {
+    run_with_soak(user, scenario, None, emit).await
 }
 
 /// Runs the scenario, followed by the soak run if one is given.
@@ -81,58 +80,57 @@ pub async fn run_with_soak(
     user: &User,
     scenario: &Scenario,
     soak: Option<&SoakConfig>,
-    tell: &mut dyn FnMut(RunEvent),
+    emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
     let request = RunRequest { soak: soak.cloned(), ..RunRequest::new(scenario.clone(), 0) };
-    run_request(user, &request, tell).await
+    run_request(user, &request, emit).await
 }
 
-/// Runs `request` in the world of `user`.
 pub async fn run_request(
     user: &User,
     request: &RunRequest,
-    tell: &mut dyn FnMut(RunEvent),
+    emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
     let mut run = ScenarioRun {
         user,
         scenario,
-        tell,
-        watch: InvariantMonitor::default(),
+        emit,
+        monitor: InvariantMonitor::default(),
         traffic: None,
         watcher: None,
-        in_git_with_a_backup: false,
-        settled_history: Vec::new(),
+        bootstraps_from_backup: false,
+        history_violations: Vec::new(),
         ended_histories: histories::CompletedHistories::new(request),
         summary: HistorySummary::default(),
         last: None,
-        second_clusters: split_brain::SplitBrainDetector::default(),
+        split_brain: split_brain::SplitBrainDetector::default(),
         deleted: None,
         destroyed: None,
         resized: None,
         timeline: Vec::new(),
         faults: FaultSchedule::default(),
         untested: Vec::new(),
-        unjudged: Vec::new(),
-        said_then: None,
+        unchecked_faults: Vec::new(),
+        status_at_violation: None,
         step_began: Duration::ZERO,
         histories: 0,
         drills: 0,
         largest_database: 0,
         has_converged: false,
-        told: 0,
-        noted: adapter_notes::AdapterFindings::default(),
+        highest_revision: 0,
+        findings: adapter_notes::AdapterFindings::default(),
         went_back: 0,
         situations: BTreeMap::new(),
         called: CallCounts::default(),
         per: soak.map_or(Duration::from_secs(1), |soak| soak.per),
-        leaves_out_what_cannot_be_done: soak.is_some(),
+        skips_unsupported: soak.is_some(),
         ends_when_broken: request.ends_when_broken,
         oracles: unscripted::OracleState::default(),
     };
     let longest =
         soak.map_or(run_timeout(scenario), |soak| soak.lasting * 2 + run_timeout(scenario));
-    let living = async {
+    let running = async {
         match soak {
             None => run.run_all_steps().await,
             Some(soak) => run.run_soak(soak).await,
@@ -140,7 +138,7 @@ pub async fn run_request(
     };
     let ended = tokio::select! {
         biased;
-        ended = living => ended,
+        ended = running => ended,
         () = user.sleep_for(longest) => Err(timeout_failure(longest)),
     };
     run.finish(ended).await
@@ -167,19 +165,19 @@ fn timeout_failure(after: Duration) -> RunFailure {
 struct ScenarioRun<'a> {
     user: &'a User,
     scenario: &'a Scenario,
-    tell: &'a mut dyn FnMut(RunEvent),
-    watch: InvariantMonitor,
+    emit: &'a mut dyn FnMut(RunEvent),
+    monitor: InvariantMonitor,
     traffic: Option<Traffic>,
     /// A watch client that stays connected across restores.
     watcher: Option<Watcher>,
     /// Whether the user's last manifest bootstraps the cluster from a backup.
-    in_git_with_a_backup: bool,
+    bootstraps_from_backup: bool,
     /// Violations found in the histories of clients that have stopped.
-    settled_history: Vec<Violation>,
+    history_violations: Vec<Violation>,
     ended_histories: histories::CompletedHistories,
     summary: HistorySummary,
     last: Option<Observation>,
-    second_clusters: split_brain::SplitBrainDetector,
+    split_brain: split_brain::SplitBrainDetector,
     /// When the user last deleted the cluster.
     deleted: Option<Duration>,
     /// When a fault last destroyed data.
@@ -191,9 +189,9 @@ struct ScenarioRun<'a> {
     /// Faults found so far that tested nothing.
     untested: Vec<UntestedFault>,
     /// Injected faults that no expectation or wait has followed yet.
-    unjudged: Vec<String>,
+    unchecked_faults: Vec<String>,
     /// The status summary at the time of the first invariant violation.
-    said_then: Option<Vec<String>>,
+    status_at_violation: Option<Vec<String>>,
     step_began: Duration,
     /// Number of times the clients have restarted with a new history.
     histories: u32,
@@ -204,8 +202,8 @@ struct ScenarioRun<'a> {
     /// Whether the cluster has converged at least once in this run, at any size.
     has_converged: bool,
     /// The highest revision that clients have seen for this cluster's data.
-    told: i64,
-    noted: adapter_notes::AdapterFindings,
+    highest_revision: i64,
+    findings: adapter_notes::AdapterFindings,
     /// Number of in-place restores requested.
     went_back: u32,
     situations: BTreeMap<String, u64>,
@@ -214,7 +212,7 @@ struct ScenarioRun<'a> {
     /// The period that replaces one second in the scenario's traffic rates.
     per: Duration,
     /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
-    leaves_out_what_cannot_be_done: bool,
+    skips_unsupported: bool,
     ends_when_broken: bool,
     /// Unused unless the scenario is unscripted.
     oracles: unscripted::OracleState,
@@ -237,7 +235,7 @@ impl ScenarioRun<'_> {
 
     /// Runs one step and emits its report.
     async fn run_step(&mut self, index: usize, step: &Step) -> StepResult {
-        (self.tell)(RunEvent::Began { index, title: step.title.clone() });
+        (self.emit)(RunEvent::Began { index, title: step.title.clone() });
         let (began, calls) = (self.user.elapsed(), self.user.world.calls());
         self.step_began = began;
         let result = self.run_instructions(step).await;
@@ -250,7 +248,7 @@ impl ScenarioRun<'_> {
             timeline: std::mem::take(&mut self.timeline),
             failed: result.as_ref().err().map(|stopped| stopped.reason.clone()),
         };
-        (self.tell)(RunEvent::Ended(report));
+        (self.emit)(RunEvent::Ended(report));
         result
     }
 
@@ -266,7 +264,7 @@ impl ScenarioRun<'_> {
 
     async fn perform_action(&mut self, action: &Action) -> StepResult {
         match action {
-            Action::Strike(strike) => self.inject_or_schedule(*strike).await,
+            Action::Strike(fault) => self.inject_or_schedule(*fault).await,
             Action::Heal => {
                 self.record_cancelled_faults();
                 self.heal_all_faults().await
@@ -278,21 +276,21 @@ impl ScenarioRun<'_> {
                     self.advance_time(end - self.user.elapsed()).await?;
                     self.observe().await?;
                 }
-                self.unjudged.clear();
+                self.unchecked_faults.clear();
                 Ok(())
             }
-            Action::User(deed) => self.perform_user_action(deed).await,
+            Action::User(action) => self.perform_user_action(action).await,
         }
     }
 
     /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
-    async fn perform_user_action(&mut self, deed: &UserAction) -> StepResult {
-        self.log_timeline(format!("user: {deed}"));
-        self.emit_marker(MarkerKind::User, deed.to_string(), None);
+    async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
+        self.log_timeline(format!("user: {action}"));
+        self.emit_marker(MarkerKind::User, action.to_string(), None);
         if self.scenario.unscripted {
-            return self.try_user_action(deed).await;
+            return self.try_user_action(action).await;
         }
-        match deed.row.data {
+        match action.row.data {
             DataEffect::Ends => {
                 self.stop_traffic().await;
                 self.deleted = Some(self.user.elapsed());
@@ -303,21 +301,22 @@ impl ScenarioRun<'_> {
             }
             _ => {}
         }
-        self.with_retries(async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
-        match deed.row.data {
+        self.with_retries(async |user, cluster| (action.row.act)(user, cluster, action).await)
+            .await?;
+        match action.row.data {
             DataEffect::Moves => self.record_resize(),
             // The new cluster may start with data from a backup or from retained volumes.
-            DataEffect::BeginsAgain if self.in_git_with_a_backup || self.keeps_volumes() => {
+            DataEffect::BeginsAgain if self.bootstraps_from_backup || self.keeps_volumes() => {
                 self.start_new_history();
             }
             DataEffect::Begins | DataEffect::BeginsAgain => {
-                self.in_git_with_a_backup = false;
-                self.told = 0;
+                self.bootstraps_from_backup = false;
+                self.highest_revision = 0;
                 self.start_traffic(0);
                 self.start_watcher();
             }
             DataEffect::Returns => {
-                self.in_git_with_a_backup = true;
+                self.bootstraps_from_backup = true;
                 self.start_new_history();
             }
             DataEffect::Stays | DataEffect::GoesBack | DataEffect::Ends => {}
@@ -326,7 +325,7 @@ impl ScenarioRun<'_> {
     }
 
     fn record_resize(&mut self) {
-        let before = self.last.as_ref().and_then(|look| look.resource.as_ref());
+        let before = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
         self.resized = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
@@ -338,7 +337,7 @@ impl ScenarioRun<'_> {
     fn start_watcher(&mut self) {
         let instructions = self.scenario.steps.iter().flat_map(|step| &step.instructions);
         let mut effects = instructions.filter_map(|instruction| match instruction {
-            Instruction::Do(Action::User(deed)) => Some(deed.row.data),
+            Instruction::Do(Action::User(action)) => Some(action.row.data),
             _ => None,
         });
         let is_restored =
@@ -359,7 +358,7 @@ impl ScenarioRun<'_> {
             })
         });
         if let Some(traffic) = &self.traffic {
-            traffic.history().after = self.told;
+            traffic.history().after = self.highest_revision;
             traffic.allow_removals(self.ended_histories.removals);
         }
     }
@@ -375,47 +374,48 @@ impl ScenarioRun<'_> {
         if let Some(reason) = self.user.world.crashed() {
             self.handle_operator_exit(reason)?;
         }
-        let mut look = self.with_retries(async |user, cluster| user.observe(cluster).await).await?;
-        look.deleted = self.deleted;
-        look.destroyed = self.destroyed;
-        look.resized = self.resized;
-        look.went_back = self.went_back;
-        let begun_again = self.second_clusters.filter_member_lists(&mut look);
-        let changes = timeline::describe_changes(self.last.as_ref(), &look);
-        for what in changes.into_iter().chain(begun_again) {
-            self.log_timeline_at(look.at, what);
+        let mut observed =
+            self.with_retries(async |user, cluster| user.observe(cluster).await).await?;
+        observed.deleted = self.deleted;
+        observed.destroyed = self.destroyed;
+        observed.resized = self.resized;
+        observed.went_back = self.went_back;
+        let split_brains = self.split_brain.filter_member_lists(&mut observed);
+        let changes = timeline::describe_changes(self.last.as_ref(), &observed);
+        for what in changes.into_iter().chain(split_brains) {
+            self.log_timeline_at(observed.at, what);
         }
         let (before, now) =
-            (self.last.as_ref().and_then(last_passed_drill), last_passed_drill(&look));
+            (self.last.as_ref().and_then(last_passed_drill), last_passed_drill(&observed));
         if now.is_some() && now != before {
             self.drills += 1;
-            self.log_timeline_at(look.at, "status: a drill has passed".to_owned());
+            self.log_timeline_at(observed.at, "status: a drill has passed".to_owned());
         }
-        let databases = look.members().map(|member| member.database);
+        let databases = observed.members().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
         let made = calls.as_ref().map(|now| now.since(&self.called));
-        let snapshot = ClusterSnapshot::from_observation(&look, made.as_ref());
+        let snapshot = ClusterSnapshot::from_observation(&observed, made.as_ref());
         self.called = calls.unwrap_or_default();
-        (self.tell)(RunEvent::Looked(Box::new(snapshot)));
-        let mut violations = self.watch.check_observation(&look);
+        (self.emit)(RunEvent::Looked(Box::new(snapshot)));
+        let mut violations = self.monitor.check_observation(&observed);
         if self.scenario.unscripted {
-            let found = self.check_oracles(&look).await?;
-            violations.extend(found.into_iter().filter(|it| self.watch.record_violation(it)));
+            let found = self.check_oracles(&observed).await?;
+            violations.extend(found.into_iter().filter(|it| self.monitor.record_violation(it)));
         }
         for violation in violations {
             self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
-            self.log_timeline_at(look.at, format!("VIOLATION {violation}"));
+            self.log_timeline_at(observed.at, format!("VIOLATION {violation}"));
         }
-        self.noted.ready.judge(&look);
-        let ready = look.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
+        self.findings.ready.judge(&observed);
+        let ready = observed.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
         self.has_converged =
-            self.has_converged || ready.is_some_and(|it| look.check_converged(it).is_ok());
-        self.last = Some(look);
-        if self.said_then.is_none() && !self.watch.violations().is_empty() {
-            self.said_then = Some(self.status_summary().await);
+            self.has_converged || ready.is_some_and(|it| observed.check_converged(it).is_ok());
+        self.last = Some(observed);
+        if self.status_at_violation.is_none() && !self.monitor.violations().is_empty() {
+            self.status_at_violation = Some(self.status_summary().await);
         }
-        match self.watch.violations().first() {
+        match self.monitor.violations().first() {
             Some(first)
                 if self.ends_when_broken
                     && self.user.elapsed() > first.at + POST_VIOLATION_PERIOD =>
@@ -428,7 +428,7 @@ impl ScenarioRun<'_> {
 
     fn emit_marker(&mut self, about: MarkerKind, what: String, whom: Option<String>) {
         let at = self.user.elapsed();
-        (self.tell)(RunEvent::Marked(Marker { at, about, what, whom }));
+        (self.emit)(RunEvent::Marked(Marker { at, about, what, whom }));
     }
 
     fn log_timeline(&mut self, what: String) {
@@ -436,9 +436,9 @@ impl ScenarioRun<'_> {
     }
 
     fn log_timeline_at(&mut self, at: Duration, what: String) {
-        let moment = TimelineEntry { at, what };
-        self.timeline.push(moment.clone());
-        (self.tell)(RunEvent::Happened(moment));
+        let entry = TimelineEntry { at, what };
+        self.timeline.push(entry.clone());
+        (self.emit)(RunEvent::Happened(entry));
     }
 
     /// Stops the clients and checks their history.
@@ -447,7 +447,7 @@ impl ScenarioRun<'_> {
         traffic.stop().await;
         let history = traffic.history();
         self.end_history(&history);
-        self.told = history.highest_revision();
+        self.highest_revision = history.highest_revision();
         self.summary = self.summary.merge(history.summary(self.user.elapsed()));
     }
 
@@ -457,9 +457,9 @@ impl ScenarioRun<'_> {
     }
 
     fn violations(&self) -> Vec<Violation> {
-        let mut all = self.watch.violations().to_vec();
+        let mut all = self.monitor.violations().to_vec();
         all.extend(self.user.world.noticed());
-        all.extend(self.settled_history.iter().cloned());
+        all.extend(self.history_violations.iter().cloned());
         all.extend(self.verify_history(&self.current_history()).violations);
         all
     }
@@ -481,9 +481,9 @@ impl ScenarioRun<'_> {
         }
         self.stop_traffic().await;
         let violations = self.violations();
-        let seen_before = self.watch.violations();
+        let seen_before = self.monitor.violations();
         for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
-            (self.tell)(RunEvent::Marked(Marker {
+            (self.emit)(RunEvent::Marked(Marker {
                 at: violation.at,
                 about: MarkerKind::Violation,
                 what: violation.to_string(),

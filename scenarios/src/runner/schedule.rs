@@ -15,9 +15,7 @@ use chaos::{
 pub struct FaultSchedule {
     announced: Vec<(DueCondition, ScheduledFault)>,
     lasting: Vec<InjectedFault>,
-    /// When the most recent fault ended.
     last_end: Option<Duration>,
-    /// When the most recent fault that targeted a member ended.
     last_end_for_members: Option<Duration>,
     /// How often each kind of fault has fired.
     fired: BTreeMap<String, u64>,
@@ -34,10 +32,10 @@ enum DueCondition {
 }
 
 impl DueCondition {
-    fn is_met(self, now: Duration, look: Option<&Observation>) -> bool {
+    fn is_met(self, now: Duration, observed: Option<&Observation>) -> bool {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
-            Self::When(situation) => look.is_some_and(|look| situation.holds_in(look)),
+            Self::When(situation) => observed.is_some_and(|observed| situation.holds_in(observed)),
             Self::Postponed => true,
         }
     }
@@ -101,11 +99,11 @@ impl FaultSchedule {
         self.lasting.iter().map(|it| it.until).min()
     }
 
-    /// Removes and returns the faults that are triggered by `now` or by the observation `look`. Reschedules repeating
+    /// Removes and returns the faults that are triggered by `now` or by the observation `observed`. Reschedules repeating
     /// ones.
-    pub fn take_due(&mut self, now: Duration, look: Option<&Observation>) -> Vec<Fault> {
+    pub fn take_due(&mut self, now: Duration, observed: Option<&Observation>) -> Vec<Fault> {
         let taken: Vec<_> =
-            self.announced.extract_if(.., |(due, _)| due.is_met(now, look)).collect();
+            self.announced.extract_if(.., |(due, _)| due.is_met(now, observed)).collect();
         self.announced
             .extend(taken.iter().filter_map(|(_, scheduled)| next_occurrence(*scheduled, now)));
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
@@ -147,10 +145,13 @@ impl FaultSchedule {
 
     /// Moves link faults to the pods that replaced their endpoints. Returns each moved fault with its old and new
     /// target.
-    pub fn retarget_links(&mut self, look: &Observation) -> Vec<(Fault, FaultVictim, FaultVictim)> {
+    pub fn retarget_links(
+        &mut self,
+        observed: &Observation,
+    ) -> Vec<(Fault, FaultVictim, FaultVictim)> {
         let moved = self.lasting.iter_mut().filter_map(|it| {
             let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
-            let now = ends.current_pod(look).filter(|now| now != ends)?;
+            let now = ends.current_pod(observed).filter(|now| now != ends)?;
             Some((it.fault, std::mem::replace(ends, now.clone()), now))
         });
         moved.collect()
@@ -161,7 +162,6 @@ impl FaultSchedule {
         self.lasting.push(lasting);
     }
 
-    /// Records that a fault was healed at `now`.
     pub fn record_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
         self.last_end = Some(now);
         if victim.is_some() {
@@ -200,7 +200,6 @@ impl FaultSchedule {
         self.lasting.iter().filter_map(|it| it.fault.factor()).max().unwrap_or(1)
     }
 
-    /// Whether no fault is active.
     #[must_use]
     pub fn is_healed(&self) -> bool {
         self.lasting.is_empty()

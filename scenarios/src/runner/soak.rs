@@ -15,7 +15,6 @@ use crate::{
     scenario::{Cluster, parse_version},
 };
 
-/// Interval between observations during an idle period.
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Minimum time for which the world is out of idle mode before the next episode.
@@ -39,7 +38,7 @@ impl ScenarioRun<'_> {
             let Some(step) = episodes.next() else { break };
             let cluster = self.desired_cluster();
             let episode = Episode { number, cluster, step: step.clone() };
-            (self.tell)(RunEvent::Episode(Box::new(episode)));
+            (self.emit)(RunEvent::Episode(Box::new(episode)));
             self.run_step(number as usize, &step).await?;
             played = number;
             let end = (began + soak.episode).min(soak.lasting);
@@ -58,7 +57,8 @@ impl ScenarioRun<'_> {
     /// Returns the scenario's cluster with the currently desired size and version.
     fn desired_cluster(&self) -> Cluster {
         let cluster = self.scenario.cluster.clone();
-        let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
+        let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
+        else {
             return cluster;
         };
         let version = parse_version(&resource.version).unwrap_or(cluster.version);
@@ -100,7 +100,7 @@ impl ScenarioRun<'_> {
             database: std::mem::take(&mut self.largest_database),
             clients: self.summary,
         };
-        (self.tell)(RunEvent::Turned(progress));
+        (self.emit)(RunEvent::Turned(progress));
         Ok(())
     }
 }

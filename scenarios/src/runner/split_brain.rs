@@ -14,31 +14,31 @@ pub(super) struct SplitBrainDetector {
     of: Option<String>,
     /// Applied index of each member whose last member list included others, by pod UID. A quorum recovery can also
     /// lower the index, but uses a new pod.
-    among_others: BTreeMap<String, u64>,
+    applied_with_peers: BTreeMap<String, u64>,
     /// IDs of members that bootstrapped an empty cluster and have listed no other member since.
     found: BTreeSet<u64>,
 }
 
 impl SplitBrainDetector {
-    /// Removes the member lists of split-brain members from `look`. Returns a timeline message for each newly detected
+    /// Removes the member lists of split-brain members from `observed`. Returns a timeline message for each newly detected
     /// one.
-    pub(super) fn filter_member_lists(&mut self, look: &mut Observation) -> Vec<String> {
-        let of = look.resource.as_ref().map(|it| &it.uid);
+    pub(super) fn filter_member_lists(&mut self, observed: &mut Observation) -> Vec<String> {
+        let of = observed.resource.as_ref().map(|it| &it.uid);
         if self.of.as_ref() != of {
             *self = Self { of: of.cloned(), ..Self::default() };
         }
-        self.among_others.retain(|uid, _| look.pods.iter().any(|pod| pod.uid == *uid));
-        let mut told = Vec::new();
-        for pod in &mut look.pods {
+        self.applied_with_peers.retain(|uid, _| observed.pods.iter().any(|pod| pod.uid == *uid));
+        let mut messages = Vec::new();
+        for pod in &mut observed.pods {
             let Some(member) = &mut pod.member else { continue };
             let Some(list) = &member.list else { continue };
             if list.members.len() > 1 {
-                self.among_others.insert(pod.uid.clone(), member.applied);
+                self.applied_with_peers.insert(pod.uid.clone(), member.applied);
                 self.found.remove(&member.id);
             } else if member.is_leader() {
-                let before = self.among_others.remove(&pod.uid);
+                let before = self.applied_with_peers.remove(&pod.uid);
                 if before > Some(member.applied) && self.found.insert(member.id) {
-                    told.push(format!(
+                    messages.push(format!(
                         "etcd: {} bootstrapped an empty cluster of its own (split brain)",
                         pod.name
                     ));
@@ -48,7 +48,7 @@ impl SplitBrainDetector {
                 member.list = None;
             }
         }
-        told
+        messages
     }
 }
 
@@ -59,25 +59,25 @@ mod tests {
     use super::*;
 
     /// Returns whether the member list is kept for each observation, given as (pod UID, applied index, member count).
-    fn member_lists_kept<const N: usize>(looks: [(&str, u64, u64); N]) -> [bool; N] {
+    fn member_lists_kept<const N: usize>(steps: [(&str, u64, u64); N]) -> [bool; N] {
         let mut second = SplitBrainDetector::default();
-        looks.map(|(uid, applied, listed)| {
+        steps.map(|(uid, applied, listed)| {
             let members =
                 (1..=listed).map(|id| ListedMember { id, ..ListedMember::default() }).collect();
             let list = Some(MemberList { linearizable: true, members });
             let member =
                 Some(MemberStatus { id: 1, leader: 1, applied, list, ..MemberStatus::default() });
             let pods = vec![ObservedPod { uid: uid.to_owned(), member, ..ObservedPod::default() }];
-            let mut look = Observation { pods, ..Observation::default() };
-            second.filter_member_lists(&mut look);
-            look.newest_member_list().is_some()
+            let mut observed = Observation { pods, ..Observation::default() };
+            second.filter_member_lists(&mut observed);
+            observed.newest_member_list().is_some()
         })
     }
 
     #[test]
     fn rebootstrapped_member_is_ignored_until_it_lists_others() {
-        let looks = [("a", 9, 2), ("a", 4, 1), ("a", 20, 1), ("b", 30, 1), ("b", 31, 2)];
-        assert_eq!(member_lists_kept(looks), [true, false, false, false, true]);
+        let steps = [("a", 9, 2), ("a", 4, 1), ("a", 20, 1), ("b", 30, 1), ("b", 31, 2)];
+        assert_eq!(member_lists_kept(steps), [true, false, false, false, true]);
     }
 
     #[test]

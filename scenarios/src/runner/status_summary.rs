@@ -9,7 +9,6 @@ use super::ScenarioRun;
 /// Timeout for listing events. The API server may be the reason why the run failed.
 const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Maximum number of recent warning events in a failure report.
 const MAX_REPORTED_EVENTS: usize = 3;
 
 /// Formats the conditions that differ from those of a healthy cluster.
@@ -32,7 +31,7 @@ pub(super) fn changed_conditions(before: &[Condition], now: &[Condition]) -> Vec
 /// Formats conditions, merging those with the same reason and message: `Ready=False, Degraded=True: InvalidSpec:
 /// message`.
 fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
-    let mut said: Vec<(&Condition, String)> = Vec::new();
+    let mut summary: Vec<(&Condition, String)> = Vec::new();
     for condition in conditions {
         let holds = match condition.holds {
             Some(true) => "True",
@@ -43,12 +42,12 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
         let same = |(it, _): &&mut (&Condition, String)| {
             (&it.reason, &it.message) == (&condition.reason, &condition.message)
         };
-        match said.iter_mut().find(same) {
+        match summary.iter_mut().find(same) {
             Some((_, kinds)) => *kinds = format!("{kinds}, {kind}"),
-            None => said.push((condition, kind)),
+            None => summary.push((condition, kind)),
         }
     }
-    let lines = said.into_iter().map(|(condition, kinds)| {
+    let lines = summary.into_iter().map(|(condition, kinds)| {
         let why = [&kinds, &condition.reason, &condition.message];
         why.into_iter().filter(|it| !it.is_empty()).cloned().collect::<Vec<_>>().join(": ")
     });
@@ -58,22 +57,23 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 impl ScenarioRun<'_> {
     /// Returns the unhealthy conditions and recent warnings as of the first violation, or else the last observation.
     pub(super) async fn status_summary(&self) -> Vec<String> {
-        if let Some(said) = &self.said_then {
-            return said.clone();
+        if let Some(summary) = &self.status_at_violation {
+            return summary.clone();
         }
-        let resource = self.last.as_ref().and_then(|look| look.resource.as_ref());
+        let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
         let conditions = unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
-        let mut said: Vec<String> = conditions.collect();
+        let mut summary: Vec<String> = conditions.collect();
         let warnings = self.warning_events().await;
-        let is_new = |(_, message): &&(String, String)| !said.iter().any(|it| it.contains(message));
+        let is_new =
+            |(_, message): &&(String, String)| !summary.iter().any(|it| it.contains(message));
         let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
         let new = new.into_iter().rev().map(|(about, why)| format!("warning: {about}: {why}"));
         let new: Vec<String> = new.collect();
-        said.extend(new);
-        said.extend(self.operator_log_excerpt());
-        said.extend(self.adapter_warnings());
-        said
+        summary.extend(new);
+        summary.extend(self.operator_log_excerpt());
+        summary.extend(self.adapter_warnings());
+        summary
     }
 
     pub(super) async fn warning_events(&self) -> Vec<(String, String)> {
@@ -96,13 +96,13 @@ mod tests {
 
     #[test]
     fn merges_equal_conditions_and_omits_healthy_ones() {
-        let said = unhealthy_conditions(&[
+        let summary = unhealthy_conditions(&[
             condition("Available", true, "QuorumHealthy"),
             condition("Ready", false, "InvalidSpec"),
             condition("Progressing", false, "UpToDate"),
             condition("Degraded", true, "InvalidSpec"),
         ]);
-        assert_eq!(said, ["Ready=False, Degraded=True: InvalidSpec: because of InvalidSpec"]);
+        assert_eq!(summary, ["Ready=False, Degraded=True: InvalidSpec: because of InvalidSpec"]);
     }
 
     #[test]

@@ -14,44 +14,44 @@ use super::status_summary;
 pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<String> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
-    let mut told = Vec::new();
-    describe_pod_changes(&before.pods, &now.pods, &mut told);
-    describe_member_removals(before, now, &mut told);
-    describe_membership_changes(before, now, &mut told);
-    describe_leader_change(before, now, &mut told);
-    describe_resource_changes(before.resource.as_ref(), now.resource.as_ref(), &mut told);
-    told
+    let mut lines = Vec::new();
+    describe_pod_changes(&before.pods, &now.pods, &mut lines);
+    describe_member_removals(before, now, &mut lines);
+    describe_membership_changes(before, now, &mut lines);
+    describe_leader_change(before, now, &mut lines);
+    describe_resource_changes(before.resource.as_ref(), now.resource.as_ref(), &mut lines);
+    lines
 }
 
 fn describe_resource_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    told: &mut Vec<String>,
+    lines: &mut Vec<String>,
 ) {
     match (before, now) {
-        (Some(_), None) => told.push("the EtcdCluster is gone".to_owned()),
+        (Some(_), None) => lines.push("the EtcdCluster is gone".to_owned()),
         (before, Some(now)) => {
             if before.is_some_and(|before| before.uid != now.uid) {
-                told.push("the EtcdCluster was deleted and recreated".to_owned());
+                lines.push("the EtcdCluster was deleted and recreated".to_owned());
             }
             let known = before.map(|before| (before.phase.as_str(), before.ready));
             if known != Some((&now.phase, now.ready)) && !now.phase.is_empty() {
-                told.push(format!("status: {}, {} ready", now.phase, now.ready));
+                lines.push(format!("status: {}, {} ready", now.phase, now.ready));
             }
             let before_that = before.map_or(&[][..], |before| &before.conditions);
             let news = status_summary::changed_conditions(before_that, &now.conditions);
-            told.extend(news.into_iter().map(|what| format!("status: {what}")));
+            lines.extend(news.into_iter().map(|what| format!("status: {what}")));
             if now.deleting && before.is_none_or(|before| !before.deleting) {
-                told.push("the EtcdCluster is being deleted".to_owned());
+                lines.push("the EtcdCluster is being deleted".to_owned());
             }
         }
         (None, None) => {}
     }
 }
 
-fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], told: &mut Vec<String>) {
+fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Vec<String>) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
-        told.push(format!("pod {} is gone", pod.name));
+        lines.push(format!("pod {} is gone", pod.name));
     }
     for pod in now {
         let before = before.iter().rfind(|it| it.uid == pod.uid);
@@ -65,57 +65,59 @@ fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], told: &mut 
         ];
         let news: Vec<&str> = news.iter().filter(|(is, _)| *is).map(|(_, what)| *what).collect();
         if !news.is_empty() {
-            told.push(format!("pod {} {}", pod.name, news.join(", ")));
+            lines.push(format!("pod {} {}", pod.name, news.join(", ")));
         }
     }
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(before: &Observation, now: &Observation, told: &mut Vec<String>) {
+fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Vec<String>) {
     for call in &now.destructive_calls {
         let CallEffect::RemovesMember(id) = call.act else { continue };
-        let whom = members_by_id(before)
+        let name = members_by_id(before)
             .get(&id)
             .map(|member| format!(" ({})", display_name(member, before)));
-        told.push(format!("operator: {}{}", call.call, whom.unwrap_or_default()));
+        lines.push(format!("operator: {}{}", call.call, name.unwrap_or_default()));
     }
 }
 
-fn describe_membership_changes(before: &Observation, now: &Observation, told: &mut Vec<String>) {
-    let applied = |look: &Observation| look.newest_member_list().map(|(applied, _)| applied);
+fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Vec<String>) {
+    let applied =
+        |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
         return; // No member list is available, or only a stale one from a lagging member.
     }
     let (known, still) = (members_by_id(before), members_by_id(now));
     for (id, member) in &known {
         if !still.contains_key(id) {
-            told.push(format!("etcd: member {} is removed", display_name(member, before)));
+            lines.push(format!("etcd: member {} is removed", display_name(member, before)));
         }
     }
     for (id, member) in &still {
         let name = display_name(member, now);
         let role = if member.learner { "learner" } else { "voter" };
         match known.get(id) {
-            None => told.push(format!("etcd: member {name} is added as {role}")),
+            None => lines.push(format!("etcd: member {name} is added as {role}")),
             Some(known) if known.learner && !member.learner => {
-                told.push(format!("etcd: member {name} is promoted to voter"));
+                lines.push(format!("etcd: member {name} is promoted to voter"));
             }
             Some(known) if known.name.is_empty() && !member.name.is_empty() => {
-                told.push(format!("etcd: member {} has started", member.name));
+                lines.push(format!("etcd: member {} has started", member.name));
             }
             Some(_) => {}
         }
     }
 }
 
-fn members_by_id(look: &Observation) -> BTreeMap<u64, &ListedMember> {
-    let members = look.newest_member_list().map(|(_, list)| list.members.iter());
+fn members_by_id(observed: &Observation) -> BTreeMap<u64, &ListedMember> {
+    let members = observed.newest_member_list().map(|(_, list)| list.members.iter());
     members.into_iter().flatten().map(|member| (member.id, member)).collect()
 }
 
 /// Returns the member's name, falling back to its pod's name and then its hex ID.
-fn display_name(member: &ListedMember, look: &Observation) -> String {
-    let pod = look.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == member.id));
+fn display_name(member: &ListedMember, observed: &Observation) -> String {
+    let pod =
+        observed.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == member.id));
     match (member.name.as_str(), pod) {
         ("", Some(pod)) => pod.name.clone(),
         ("", None) => format!("{:x}", member.id),
@@ -123,18 +125,18 @@ fn display_name(member: &ListedMember, look: &Observation) -> String {
     }
 }
 
-fn describe_leader_change(before: &Observation, now: &Observation, told: &mut Vec<String>) {
-    let of = |look: &Observation| {
-        let newest = look.members().max_by_key(|member| member.applied)?;
+fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Vec<String>) {
+    let of = |observed: &Observation| {
+        let newest = observed.members().max_by_key(|member| member.applied)?;
         Some(newest.leader)
     };
     let (known, leader) = (of(before), of(now));
     match leader {
-        Some(0) if known != leader => told.push("etcd: no leader".to_owned()),
+        Some(0) if known != leader => lines.push("etcd: no leader".to_owned()),
         Some(id) if known != leader => {
             let pod = now.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == id));
             let name = pod.map_or_else(|| format!("{id:x}"), |pod| pod.name.clone());
-            told.push(format!("etcd: {name} leads"));
+            lines.push(format!("etcd: {name} leads"));
         }
         _ => {}
     }
@@ -171,8 +173,8 @@ mod tests {
 
     #[test]
     fn equal_observations_produce_no_messages() {
-        let look = observation(&[(1, "demo-0", false)], 1);
-        assert_eq!(messages(&look, &look), Vec::<String>::new());
+        let observed = observation(&[(1, "demo-0", false)], 1);
+        assert_eq!(messages(&observed, &observed), Vec::<String>::new());
     }
 
     #[test]

@@ -15,12 +15,12 @@ impl ScenarioRun<'_> {
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
-                stopped.aspect = self.failure_category(expectation, stopped.verdict);
+                stopped.category = self.failure_category(expectation, stopped.verdict);
             }
             return Err(stopped);
         }
         if *expectation != Expectation::NoViolation {
-            self.unjudged.clear();
+            self.unchecked_faults.clear();
         }
         Ok(())
     }
@@ -43,14 +43,14 @@ impl ScenarioRun<'_> {
     /// Records the faults that `heal everything` cancels or ends before they can take effect.
     pub(super) fn record_cancelled_faults(&mut self) {
         let young = self.faults.active_for_less_than(OBSERVE_INTERVAL, self.user.elapsed());
-        self.unjudged.retain(|fault| !young.contains(fault));
+        self.unchecked_faults.retain(|fault| !young.contains(fault));
         self.record_untested(self.faults.pending_faults(), UntestedReason::CalledOff);
         self.record_untested(young, UntestedReason::LastedNoTime);
     }
 
     /// Records a fault that found no target. Soak runs skip this to keep memory bounded.
     pub(super) fn record_missed_fault(&mut self, fault: &Fault) {
-        if !self.leaves_out_what_cannot_be_done {
+        if !self.skips_unsupported {
             self.record_untested(vec![fault.to_string()], UntestedReason::HitNobody);
         }
     }
@@ -64,8 +64,8 @@ impl ScenarioRun<'_> {
     /// Returns all faults that tested nothing. Call at the end of a passing run.
     pub(super) fn take_untested_faults(&mut self) -> Vec<UntestedFault> {
         self.record_untested(self.faults.pending_faults(), UntestedReason::RunWasOver);
-        let unjudged = std::mem::take(&mut self.unjudged);
-        self.record_untested(unjudged, UntestedReason::NothingExpected);
+        let unchecked_faults = std::mem::take(&mut self.unchecked_faults);
+        self.record_untested(unchecked_faults, UntestedReason::NothingExpected);
         std::mem::take(&mut self.untested)
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::history::{Request, Response};
 
-/// The state of one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct KeyState<'a> {
     value: Option<&'a str>,
@@ -63,7 +62,6 @@ impl<'a> KeyState<'a> {
         next
     }
 
-    /// Whether the request's precondition holds.
     fn can_apply(&self, request: &Request) -> bool {
         match request {
             Request::Get | Request::Put { .. } | Request::Delete => true,

@@ -59,7 +59,6 @@ pub(super) fn build_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'
     SearchProblem { required, optional: optional.collect() }
 }
 
-/// The values and leases that operations refer to.
 #[derive(Default)]
 struct References<'a> {
     /// For each value, the time at which a response first returned it.

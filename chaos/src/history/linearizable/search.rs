@@ -12,7 +12,6 @@ use std::{
 use super::{model::KeyState, prepare::SearchProblem};
 use crate::history::Operation;
 
-/// The result of the search on one key.
 pub(super) enum SearchOutcome<'a> {
     Linearizable,
     /// No valid order exists. The longest valid prefix ends before this operation.

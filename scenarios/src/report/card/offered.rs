@@ -73,12 +73,12 @@ pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(deed)) if required_change(deed).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_change(action).is_none());
     heading.or_else(|| instructions(scenario).find(is_ours).map(ToString::to_string))
 }
 
-fn required_change(deed: &UserAction) -> Option<Option<ClusterChange>> {
-    PORTABLE_ACTIONS.iter().find(|(words, _)| *words == deed.row.words).map(|(_, change)| *change)
+fn required_change(action: &UserAction) -> Option<Option<ClusterChange>> {
+    PORTABLE_ACTIONS.iter().find(|(words, _)| *words == action.row.words).map(|(_, change)| *change)
 }
 
 /// Reduces `scenario` to the sentences that the adapter's operator supports.
@@ -104,7 +104,7 @@ pub fn reduce_to_supported(
         for instruction in std::mem::take(&mut step.instructions) {
             let sentence = instruction.to_string();
             let data = match &instruction {
-                Instruction::Do(Action::User(deed)) => deed.row.data,
+                Instruction::Do(Action::User(action)) => action.row.data,
                 _ => DataEffect::Stays,
             };
             was_deleted |= data == DataEffect::Ends;
@@ -138,7 +138,7 @@ pub fn reduce_to_supported(
 
 fn has_downgrade(scenario: &Scenario) -> bool {
     let versions = instructions(scenario).filter_map(|instruction| match instruction {
-        Instruction::Do(Action::User(deed)) => deed.version(),
+        Instruction::Do(Action::User(action)) => action.version(),
         _ => None,
     });
     ![scenario.cluster.version].into_iter().chain(versions).is_sorted()
@@ -147,7 +147,9 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     let lacks_template = |change: ClusterChange| !adapter.change.contains_key(&change);
     match action {
-        Action::User(deed) if required_change(deed).flatten().is_some_and(lacks_template) => false,
+        Action::User(action) if required_change(action).flatten().is_some_and(lacks_template) => {
+            false
+        }
         Action::Strike(strike) => !cannot(adapter, &strike.fault.to_string()),
         _ => !cannot(adapter, &action.to_string()),
     }
@@ -201,10 +203,10 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
 #[must_use]
 pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
-        let rows = actions::action_definitions()
+        let sentences = actions::action_definitions()
             .map(|row| row.words)
             .chain(faults::all_definitions().map(|row| row.words));
-        rows.chain([DOWNGRADES, VOLUMES_DELETED, VOLUMES_RETAINED, "expect <what>"]).any(
+        sentences.chain([DOWNGRADES, VOLUMES_DELETED, VOLUMES_RETAINED, "expect <what>"]).any(
             |sentence| {
                 let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
                 starts_with_words(sentence, words)

@@ -59,7 +59,6 @@ impl ScoredRun {
     }
 }
 
-/// The score card of one operator.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ScoreCard {
     pub operator: String,
@@ -115,14 +114,14 @@ impl ScoreCard {
     }
 
     fn convergence_summary(&self) -> String {
-        let mut stories: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
+        let mut scenarios: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for run in self.conclusive_runs() {
             let converged = !run.wrong.contains_key(&CheckCategory::GetsThere);
-            stories.entry(&run.story).or_default().insert(converged);
+            scenarios.entry(&run.story).or_default().insert(converged);
         }
-        let count = |seen: &[bool]| stories.values().filter(|it| it.iter().eq(seen)).count();
+        let count = |seen: &[bool]| scenarios.values().filter(|it| it.iter().eq(seen)).count();
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
-        let all = stories.len();
+        let all = scenarios.len();
         format!("{always} of {all} scenarios always, {sometimes} sometimes, {never} never")
     }
 }

@@ -25,7 +25,7 @@ pub use self::plans::{LoggedPlan, LoggedPlans, take_plans};
 pub(crate) const LOGS_NO_ERROR: &str = "the operator reports no bug of its own";
 
 thread_local! {
-    static HEARD: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static ERRORS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
 /// The maximum number of error messages that are captured per thread.
@@ -38,7 +38,7 @@ pub struct CaptureLayer;
 /// Returns the operator's error messages that were captured on this thread.
 #[must_use]
 pub fn captured_errors() -> Vec<String> {
-    HEARD.with_borrow(Clone::clone)
+    ERRORS.with_borrow(Clone::clone)
 }
 
 /// Returns the capture layer, filtered so that other log events are not even formatted.
@@ -79,9 +79,9 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
         }
         let mut text = EventFormatter(String::new());
         event.record(&mut text);
-        HEARD.with_borrow_mut(|heard| {
-            if heard.len() < MAX_CAPTURED_ERRORS {
-                heard.push(text.0);
+        ERRORS.with_borrow_mut(|errors| {
+            if errors.len() < MAX_CAPTURED_ERRORS {
+                errors.push(text.0);
             }
         });
     }

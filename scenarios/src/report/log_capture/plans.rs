@@ -82,8 +82,9 @@ impl LoggedPlans {
 
 impl LoggedPlan {
     fn makes_call(&self, call: &str) -> bool {
-        let mut rows = CALLS_BY_ACTION.iter();
-        rows.any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
+        let mut entries = CALLS_BY_ACTION.iter();
+        entries
+            .any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
     }
 }
 

@@ -31,7 +31,6 @@ pub enum RunEvent {
     /// A user action, a fault or an invariant violation occurred.
     Marked(Marker),
     Ended(StepReport),
-    /// A soak episode started.
     Episode(Box<Episode>),
     /// A soak reporting period ended.
     Turned(SoakProgress),
@@ -76,7 +75,6 @@ pub struct SoakProgress {
     /// Time since the start of the run, on the world's clock.
     pub at: Duration,
     pub episodes: u64,
-    /// Number of faults injected.
     pub faults: u64,
     /// Number of scheduled drills (restore tests) that passed.
     pub drills: u64,

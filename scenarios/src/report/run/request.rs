@@ -81,7 +81,6 @@ pub struct SoakConfig {
     pub episode: Duration,
     /// The period that replaces one second in the scenario's traffic rates.
     pub per: Duration,
-    /// Interval between progress reports.
     pub report_every: Duration,
     pub episodes: Arc<dyn EpisodeGenerator>,
 }

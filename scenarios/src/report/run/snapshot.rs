@@ -44,26 +44,27 @@ pub enum PodRole {
 }
 
 impl ClusterSnapshot {
-    /// Summarises `look`, given the operator's calls since the previous snapshot. Drains the plans logged on this
+    /// Summarises `observed`, given the operator's calls since the previous snapshot. Drains the plans logged on this
     /// thread.
     #[must_use]
-    pub fn from_observation(look: &Observation, made: Option<&CallCounts>) -> Self {
-        let resource = look.resource.as_ref();
-        let margin = look.newest_member_list().map(|(_, list)| {
+    pub fn from_observation(observed: &Observation, made: Option<&CallCounts>) -> Self {
+        let resource = observed.resource.as_ref();
+        let margin = observed.newest_member_list().map(|(_, list)| {
             let voters = list.voters();
-            let answer = look.members().filter(|it| voters.contains(&it.id)).count();
+            let answer = observed.members().filter(|it| voters.contains(&it.id)).count();
             answer as i64 - (voters.len() as i64 / 2 + 1)
         });
+        let calls = observed.destructive_calls.iter();
         Self {
-            at: look.at,
-            pods: pod_roles(look),
+            at: observed.at,
+            pods: pod_roles(observed),
             margin,
             wanted: resource.map_or(0, |it| it.wanted),
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
             writes: made.map(CallCounts::writes_by_kind).unwrap_or_default(),
             plans: take_plans(),
-            destructive_calls: look.destructive_calls.iter().map(|it| it.call.clone()).collect(),
+            destructive_calls: calls.map(|it| it.call.clone()).collect(),
         }
     }
 
@@ -74,7 +75,7 @@ impl ClusterSnapshot {
     }
 }
 
-fn pod_roles(look: &Observation) -> BTreeMap<String, PodRole> {
+fn pod_roles(observed: &Observation) -> BTreeMap<String, PodRole> {
     let role = |pod: &chaos::observation::ObservedPod| match &pod.member {
         Some(member) if member.is_leader() => PodRole::Leader,
         Some(member) if member.learner => PodRole::Learner,
@@ -83,7 +84,7 @@ fn pod_roles(look: &Observation) -> BTreeMap<String, PodRole> {
         None if pod.running => PodRole::Silent,
         None => PodRole::Down,
     };
-    look.pods.iter().map(|pod| (pod.name.clone(), role(pod))).collect()
+    observed.pods.iter().map(|pod| (pod.name.clone(), role(pod))).collect()
 }
 
 #[cfg(test)]
@@ -107,14 +108,14 @@ mod tests {
             list: Some(list.clone()),
             ..MemberStatus::default()
         };
-        let look = Observation {
+        let observed = Observation {
             pods: vec![pod(0, Some(member(1))), pod(1, Some(member(2))), pod(2, None)],
             ..Observation::default()
         };
         let mut calls = CallCounts::default();
         calls.etcd.insert("MemberAdd".to_owned(), 1);
         calls.etcd.insert("MemberList".to_owned(), 7);
-        let snapshot = ClusterSnapshot::from_observation(&look, Some(&calls));
+        let snapshot = ClusterSnapshot::from_observation(&observed, Some(&calls));
         let roles: Vec<PodRole> = snapshot.pods.values().copied().collect();
         assert_eq!(roles, [PodRole::Leader, PodRole::Voter, PodRole::Silent]);
         assert_eq!(snapshot.margin, Some(0));

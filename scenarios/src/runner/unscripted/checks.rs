@@ -28,7 +28,6 @@ const DEAD_END_TIMEOUT: Duration = Duration::from_secs(150);
 /// Reasons of the `Degraded` condition that indicate a lost quorum.
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
-/// The result of one poll.
 enum PollResult {
     Done,
     /// The part of the expectation that is not met yet.
@@ -90,7 +89,8 @@ impl ScenarioRun<'_> {
     }
 
     fn observed_cluster(&self) -> Result<(&Observation, &ObservedCluster), RunFailure> {
-        let seen = self.last.as_ref().and_then(|look| Some((look, look.resource.as_ref()?)));
+        let seen =
+            self.last.as_ref().and_then(|observed| Some((observed, observed.resource.as_ref()?)));
         let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
         seen.ok_or(RunFailure::new(Verdict::Crash, reason))
     }
@@ -98,15 +98,15 @@ impl ScenarioRun<'_> {
     async fn check_recovers(&mut self, expectation: &Expectation) -> StepResult {
         let began = self.user.elapsed();
         self.poll_until_done(expectation, async |run| {
-            let (look, resource) = run.observed_cluster()?;
+            let (observed, resource) = run.observed_cluster()?;
             // While it rejects the spec, the operator does not finish a resize or a join.
             let keeps_members = spec::spec_rejection(&run.oracles.object).is_some()
-                && look.pods.iter().all(|pod| pod.ready);
-            if !keeps_members && look.check_members_agree(resource.wanted).is_err() {
-                return Ok(run.dead_end_or_stuck(look, resource));
+                && observed.pods.iter().all(|pod| pod.ready);
+            if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
+                return Ok(run.dead_end_or_stuck(observed, resource));
             }
             let needs_copy_by_hand = !run.has_backup()
-                && look.pods.iter().all(|pod| pod.volume_going)
+                && observed.pods.iter().all(|pod| pod.volume_going)
                 && advice::mentions_manual_step(resource, "`etcdctl snapshot save`");
             let is_served =
                 run.oracles.last_write_time() > Some(began) && run.user.serves_new_client().await;
@@ -122,11 +122,11 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    fn dead_end_or_stuck(&self, look: &Observation, resource: &ObservedCluster) -> PollResult {
-        self.dead_end(look, resource).unwrap_or_else(|| stuck_at_reason(resource))
+    fn dead_end_or_stuck(&self, observed: &Observation, resource: &ObservedCluster) -> PollResult {
+        self.dead_end(observed, resource).unwrap_or_else(|| stuck_at_reason(resource))
     }
 
-    fn dead_end(&self, look: &Observation, resource: &ObservedCluster) -> Option<PollResult> {
+    fn dead_end(&self, observed: &Observation, resource: &ObservedCluster) -> Option<PollResult> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
         let object = &oracles.object;
         let has_restore = resource.annotations.contains_key(RESTORE_ANNOTATION)
@@ -145,7 +145,7 @@ impl ScenarioRun<'_> {
             let why = format!("its restore, join or volume source was rejected ({reason})");
             return Some(DeadEnd(why));
         }
-        let has_external_copy = look.others.iter().any(|pod| pod.member.is_some());
+        let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
         if reason == "QuorumLost"
             && has_external_copy
             && advice::mentions_manual_step(resource, "stop the external members")
@@ -156,15 +156,19 @@ impl ScenarioRun<'_> {
         if !oracles.is_damaged || self.has_backup() || !NO_QUORUM_REASONS.contains(&reason) {
             return None;
         }
-        self.why_unrecoverable(look, resource).map(DeadEnd)
+        self.why_unrecoverable(observed, resource).map(DeadEnd)
     }
 
     /// Returns why the simulated user cannot recover from the members' volumes, or `None` if recovery is possible.
     ///
     /// Simulated volumes have no database file to restore. If only learners have data, the run ends once the advice
     /// names a PVC and data directory that really hold a copy.
-    fn why_unrecoverable(&self, look: &Observation, resource: &ObservedCluster) -> Option<String> {
-        let lasting = look.pods.iter().filter(|pod| !pod.volume_going);
+    fn why_unrecoverable(
+        &self,
+        observed: &Observation,
+        resource: &ObservedCluster,
+    ) -> Option<String> {
+        let lasting = observed.pods.iter().filter(|pod| !pod.volume_going);
         let copies: Vec<_> = lasting.filter(|pod| self.user.has_data(pod)).collect();
         if copies.is_empty() {
             return Some("no volume or backup holds its data".to_owned());
@@ -187,11 +191,11 @@ impl ScenarioRun<'_> {
 
     async fn check_converges(&mut self, expectation: &Expectation) -> StepResult {
         self.poll_until_done(expectation, async |run| {
-            let (look, resource) = run.observed_cluster()?;
+            let (observed, resource) = run.observed_cluster()?;
             let is_ready = resource.condition("Ready") == Some(true)
                 && resource.condition("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
-            Ok(match (rejection, look.check_converged(resource.wanted)) {
+            Ok(match (rejection, observed.check_converged(resource.wanted)) {
                 (Some((reason, _)), _) => DeadEnd(format!("its spec is rejected ({reason})")),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if awaits_impossible_backup(&run.oracles.object) => DeadEnd(
@@ -202,7 +206,7 @@ impl ScenarioRun<'_> {
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
                 }
-                (None, _) => run.dead_end_or_stuck(look, resource),
+                (None, _) => run.dead_end_or_stuck(observed, resource),
             })
         })
         .await

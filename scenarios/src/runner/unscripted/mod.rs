@@ -30,33 +30,34 @@ use crate::{
 
 impl ScenarioRun<'_> {
     /// Performs a user action, or skips it if the cluster's state does not allow it.
-    pub(super) async fn try_user_action(&mut self, deed: &UserAction) -> StepResult {
+    pub(super) async fn try_user_action(&mut self, action: &UserAction) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes("run an unscripted scenario")?;
-        if deed.is_kind(&ANNOTATE) {
-            let value = self.expand_placeholders(deed.annotation_value()).await?;
+        if action.is_kind(&ANNOTATE) {
+            let value = self.expand_placeholders(action.annotation_value()).await?;
             let typed =
-                Advice::Annotate { key: deed.annotation_key().to_owned(), value: value.clone() };
-            self.annotate(deed.annotation_key(), &value, self.is_advised(&typed)).await?;
+                Advice::Annotate { key: action.annotation_key().to_owned(), value: value.clone() };
+            self.annotate(action.annotation_key(), &value, self.is_advised(&typed)).await?;
             return self.observe().await;
         }
-        match deed.row.data {
+        match action.row.data {
             DataEffect::Ends => {
                 self.stop_traffic().await;
                 self.deleted = Some(self.user.elapsed());
             }
             DataEffect::GoesBack => {
-                self.open_lossy_request(RequestKind::Restore, deed.to_string(), None).await
+                self.open_lossy_request(RequestKind::Restore, action.to_string(), None).await
             }
             DataEffect::Moves => self.record_resize(),
-            _ if deed.is_kind(&DELETE_PVCS) || deed.is_kind(&DELETE_EXTERNAL_MEMBERS) => {
+            _ if action.is_kind(&DELETE_PVCS) || action.is_kind(&DELETE_EXTERNAL_MEMBERS) => {
                 self.record_data_destroyed()
             }
             _ => {}
         }
-        let act = async |user: &User, cluster: &Cluster| (deed.row.act)(user, cluster, deed).await;
-        let is_done = self.attempt_or_skip(deed, act).await?;
-        let effect = deed.row.data;
+        let act =
+            async |user: &User, cluster: &Cluster| (action.row.act)(user, cluster, action).await;
+        let is_done = self.attempt_or_skip(action, act).await?;
+        let effect = action.row.data;
         if matches!(effect, DataEffect::Begins | DataEffect::BeginsAgain | DataEffect::Returns) {
             self.oracles.is_creation_rejected = !is_done && self.oracles.spec.was_pruned();
             self.track_recreated_cluster().await?;
@@ -73,35 +74,35 @@ impl ScenarioRun<'_> {
     ) -> Result<bool, RunFailure> {
         let done = self.with_retries(async |user, cluster| match act(user, cluster).await {
             Err(
-                refused @ (WorldOperationError::Kubernetes { .. } | WorldOperationError::Etcd(_)),
-            ) => Ok(Some(refused)),
+                error @ (WorldOperationError::Kubernetes { .. } | WorldOperationError::Etcd(_)),
+            ) => Ok(Some(error)),
             other => other.map(|()| None),
         });
-        let refused = done.await?;
-        if let Some(refused) = &refused {
-            self.record_skipped_line(line, &refused.to_string());
+        let error = done.await?;
+        if let Some(error) = &error {
+            self.record_skipped_line(line, &error.to_string());
         }
-        Ok(refused.is_none())
+        Ok(error.is_none())
     }
 
     /// Passes an observation to the oracles, and returns the violations that they find.
     pub(super) async fn check_oracles(
         &mut self,
-        look: &Observation,
+        observed: &Observation,
     ) -> Result<Vec<Violation>, RunFailure> {
         let object =
             self.with_retries(async |user, cluster| user.cluster_object(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
         let violations =
-            self.oracles.check_observation(look, !self.faults.is_healed(), self.user.now());
+            self.oracles.check_observation(observed, !self.faults.is_healed(), self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
         self.went_back += u32::from(self.oracles.requests.has_pending_restore());
-        let is_serving = self.oracles.is_serving(look.at);
-        let is_there = look.resource.is_some() || !look.others.is_empty();
+        let is_serving = self.oracles.is_serving(observed.at);
+        let is_there = observed.resource.is_some() || !observed.others.is_empty();
         let can_resume = self.traffic.is_none() && !self.oracles.requests.has_open_request();
         if is_serving && is_there && can_resume {
             // After a quorum recovery, etcd reuses the revisions of lost writes.
-            self.told = 0;
+            self.highest_revision = 0;
             self.start_new_history();
         }
         Ok(violations)
@@ -109,7 +110,8 @@ impl ScenarioRun<'_> {
 
     /// Runs the command that a status condition recommends, if the simulated user's reaction delay has passed.
     pub(super) async fn follow_advice(&mut self) -> StepResult {
-        let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
+        let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
+        else {
             return Ok(());
         };
         let Some(due) = self.user.due_advice(resource) else { return Ok(()) };
@@ -143,7 +145,7 @@ impl ScenarioRun<'_> {
 
     /// Whether a status condition currently recommends `command`.
     fn is_advised(&self, command: &Advice) -> bool {
-        let resource = self.last.iter().flat_map(|look| &look.resource);
+        let resource = self.last.iter().flat_map(|observed| &observed.resource);
         resource.flat_map(advice::recommended_commands).any(|it| it == *command)
     }
 
@@ -153,7 +155,7 @@ impl ScenarioRun<'_> {
     }
 
     fn has_backup(&self) -> bool {
-        self.last.iter().flat_map(|look| &look.backups).any(|it| it.content.is_some())
+        self.last.iter().flat_map(|observed| &observed.backups).any(|it| it.content.is_some())
     }
 
     fn log_followed_advice(&mut self, command: String) -> String {
@@ -168,13 +170,12 @@ impl ScenarioRun<'_> {
         self.oracles.record_data_damage();
     }
 
-    /// Notifies the oracles of a fault that is about to be injected.
     pub(super) fn notify_oracles_of_fault(&mut self, fault: &Fault) {
-        let row = fault.definition();
-        if row.destroys_data {
+        let definition = fault.definition();
+        if definition.destroys_data {
             self.oracles.record_data_damage();
         }
-        match row.damage {
+        match definition.damage {
             Some(DamageKind::StoreObject) => {
                 self.oracles.has_lost_backup |= fault.duration().is_none();
                 self.oracles.requests.clear_min_revisions();

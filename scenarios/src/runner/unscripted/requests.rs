@@ -103,9 +103,10 @@ impl ScenarioRun<'_> {
 
     fn voter_floor(&self) -> Option<MinRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
-        let look = self.last.as_ref().filter(|_| self.faults.is_healed());
-        let look = look.filter(|it| self.destroyed < Some(it.at));
-        let pods = look.iter().flat_map(|look| &look.pods).filter(|pod| !pod.volume_going);
+        let observed = self.last.as_ref().filter(|_| self.faults.is_healed());
+        let observed = observed.filter(|it| self.destroyed < Some(it.at));
+        let pods =
+            observed.iter().flat_map(|observed| &observed.pods).filter(|pod| !pod.volume_going);
         let voters = pods.filter_map(|pod| pod.member.as_ref()).filter(|member| {
             !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
         });

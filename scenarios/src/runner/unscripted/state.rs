@@ -64,8 +64,8 @@ impl OracleState {
 
     /// Whether the requested restore must no longer start. A blocked restore may still start within a grace period,
     /// unless its target was in the future.
-    fn is_restore_rejected(&mut self, look: &Observation, now: Timestamp) -> bool {
-        let reason = look.resource.as_ref().and_then(degraded_reason);
+    fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
+        let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
             self.restore_deadline = None;
             return reason == Some("RestoreRejected");
@@ -74,33 +74,33 @@ impl OracleState {
         let target =
             value.and_then(|it| it.split('/').nth(1)?.strip_prefix('@')).unwrap_or_default();
         let is_future =
-            target.parse().is_ok_and(|to: i64| look.members().all(|it| it.revision < to))
+            target.parse().is_ok_and(|to: i64| observed.members().all(|it| it.revision < to))
                 || target.parse().is_ok_and(|to: Timestamp| to > now);
         let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE_PERIOD };
-        look.at >= *self.restore_deadline.get_or_insert(look.at + grace)
+        observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)
     }
 
     /// Checks an observation and returns any violations. `now` is its wall-clock time.
     pub(super) fn check_observation(
         &mut self,
-        look: &Observation,
+        observed: &Observation,
         has_fault: bool,
         now: Timestamp,
     ) -> Vec<Violation> {
-        let resource = look.resource.as_ref();
+        let resource = observed.resource.as_ref();
         let lineage = lineage_from_status(&self.object, &self.lineage, now);
         // Losses first: a request closes as soon as the ledger has seen its result.
         let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
         let mut violations: Vec<_> =
             losses.filter_map(|it| self.requests.check_loss(&it)).collect();
-        violations.extend(self.spec.check(look, &self.object, has_fault));
+        violations.extend(self.spec.check(observed, &self.object, has_fault));
         let is_running = |it: &ObservedCluster| {
             it.condition("Available") == Some(true)
                 && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
-        let rejects_restore = self.is_restore_rejected(look, now);
+        let rejects_restore = self.is_restore_rejected(observed, now);
         self.requests.observe(&RequestObservation {
-            at: look.at,
+            at: observed.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
             restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
@@ -110,12 +110,13 @@ impl OracleState {
         if let Some(lineage) = lineage {
             self.lineage = lineage;
         }
-        let releases = look.members().map(|member| parse_major_minor(&member.version));
+        let releases = observed.members().map(|member| parse_major_minor(&member.version));
         self.newest_release = releases.fold(self.newest_release, Option::max);
-        let is_settled = resource.is_some_and(|it| look.check_converged(it.wanted).is_ok());
-        let has_served_since =
-            look.destroyed.is_none_or(|at| self.last_write_time() > Some(at + RECENT_WRITE_PERIOD));
-        if is_settled && has_served_since && self.is_serving(look.at) && !has_fault {
+        let is_settled = resource.is_some_and(|it| observed.check_converged(it.wanted).is_ok());
+        let has_served_since = observed
+            .destroyed
+            .is_none_or(|at| self.last_write_time() > Some(at + RECENT_WRITE_PERIOD));
+        if is_settled && has_served_since && self.is_serving(observed.at) && !has_fault {
             self.is_damaged = false;
         }
         violations
@@ -141,7 +142,6 @@ fn lineage_from_status(
     Some(lineage)
 }
 
-/// Parses the major and minor numbers of an etcd version.
 pub(super) fn parse_major_minor(version: &str) -> Option<(u16, u16)> {
     let mut numbers = version.split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
