@@ -38,8 +38,8 @@ pub(super) async fn run_backup(
 ) -> Result<AgentOutcome, BackupError> {
     let packer = Packer::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
     let store = open_store(&job.store, &job.cluster.directory(job.store.prefix()), context).await?;
-    let made = take_and_upload(job, context, &store, packer).await;
-    restore_preflight::check_restore_target(job, context, &store, made).await
+    let taken = take_and_upload(job, context, &store, packer).await;
+    restore_preflight::check_restore_target(job, context, &store, taken).await
 }
 
 async fn take_and_upload(
@@ -50,10 +50,7 @@ async fn take_and_upload(
 ) -> Result<AgentOutcome, BackupError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     let tls = context.tls_client()?;
-    let dial = async || match &tls {
-        None => context.etcd.dial(&job.member, job.port).await,
-        Some(tls) => context.etcd.dial_tls(&job.member, job.port, tls).await,
-    };
+    let dial = async || context.dial(&job.member, job.port, tls.as_ref()).await;
     // A NetworkPolicy admits a new pod only once the network plugin knows its address.
     let dialled = match dial().await {
         Err(_) => dial().await,
@@ -76,11 +73,8 @@ async fn take_and_upload(
     let content = inspect_snapshot(&staging, &file).await;
     let content = content.map_err(|why| BackupError::Unreadable(job.member.clone(), why))?;
     if content.keys.revision < confirmed {
-        return Err(BackupError::Older {
-            member: job.member.clone(),
-            sent: content.keys.revision,
-            confirmed,
-        });
+        let (member, sent) = (job.member.clone(), content.keys.revision);
+        return Err(BackupError::Older { member, sent, confirmed });
     }
     let manifest = build_manifest(job, report, content, checked);
     info!(size = manifest.size, path = manifest.path, "uploading");
@@ -131,19 +125,19 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `made`, a backup of this cluster with the same name, is the one that `job` requests.
+/// Whether `taken`, a backup of this cluster with the same name, is the one that `job` requests.
 ///
 /// Both a copied EtcdBackup and one that reuses a name are newer than the stored backup. A reused name asks for the
 /// current data, unless the cluster's `revision` is lower than the backup's.
-fn is_same_backup(job: &BackupJob, revision: i64, made: &Manifest) -> bool {
-    let is_known = job.only_found || (made.scheduled && job.keep.is_some());
-    let is_copy = made.time < job.time && (is_known || made.revision > revision);
-    made.time == job.time || is_copy
+fn is_same_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
+    let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
+    let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
+    taken.time == job.time || is_copy
 }
 
-/// Whether `made` was requested before this cluster was created. This excludes a concurrent cluster with the same name.
-fn predates_cluster(job: &BackupJob, made: &Manifest) -> bool {
-    made.time < job.cluster_since.unwrap_or(job.time)
+/// Whether `taken` was requested before this cluster was created. This excludes a concurrent cluster with the same name.
+fn predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
+    taken.time < job.cluster_since.unwrap_or(job.time)
 }
 
 /// The relation between a requested backup and a backup with the same name from an earlier cluster.
@@ -159,8 +153,7 @@ enum EarlierBackupMatch {
 
 /// An EtcdBackup that is created within this period after its cluster is assumed to have been copied with it.
 const COPY_DETECTION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
-/// An EtcdBackup that is created more than this long after its cluster is assumed not to be part of a disaster
-/// recovery.
+/// An EtcdBackup created more than this long after its cluster is assumed not to be part of a disaster recovery.
 const DISASTER_RECOVERY_PERIOD: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` requests a backup of the current data, regardless of the backups already in the store.
@@ -207,13 +200,10 @@ fn build_manifest(
     let history = |recoveries| HistoryId { cluster: member.cluster_id, recoveries };
     let folder = job.cluster.directory(job.store.prefix());
     let stem = backup_file_stem(job.time, content.keys.revision, &job.name);
-    let ending = snapshot_suffix(job.compress, &job.recipients);
+    let suffix = snapshot_suffix(job.compress, &job.recipients);
+    let is_plain = suffix == PLAIN_SNAPSHOT_SUFFIX;
     Manifest {
-        format: if ending == PLAIN_SNAPSHOT_SUFFIX {
-            PLAIN_FORMAT_VERSION
-        } else {
-            PACKED_FORMAT_VERSION
-        },
+        format: if is_plain { PLAIN_FORMAT_VERSION } else { PACKED_FORMAT_VERSION },
         name: job.name.clone(),
         cluster: job.cluster.to_string(),
         time: job.time,
@@ -226,7 +216,7 @@ fn build_manifest(
         etcd_version: member.version,
         authentication: Some(content.authentication),
         history: job.recoveries.map(|it| history(it).to_string()),
-        path: folder.join(format!("{stem}{ending}")).to_string(),
+        path: folder.join(format!("{stem}{suffix}")).to_string(),
         compressed: job.compress,
         recipients: job.recipients.iter().map(|it| truncate_recipient(it)).collect(),
     }
@@ -234,52 +224,26 @@ fn build_manifest(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+    use crate::agent::{
+        ClusterPath,
+        fixtures::{HISTORY, at_hour, manifest, memory_store, parse_job},
+    };
 
     /// Returns the manifest of a backup that was requested at `hour`.
     fn manifest_at_hour(hour: u32, scheduled: bool) -> Manifest {
-        let manifest = json!({
-            "format": 1, "name": "b", "cluster": "shop/demo/u", "time": at_hour(hour), "scheduled": scheduled,
-            "revision": 100, "compactRevision": -1, "hash": 1, "size": 1, "sha256": "", "etcdVersion": "3.6.0",
-            "path": "shop/demo/u/x.db",
-        });
-        serde_json::from_value(manifest).expect("a manifest")
-    }
-
-    fn at_hour(hour: u32) -> jiff::Timestamp {
-        let time = format!("2026-12-20T{hour:02}:00:00Z");
-        time.parse().expect("a time")
+        let manifest = manifest("b", at_hour(hour), 100, HISTORY);
+        Manifest { scheduled, ..serde_json::from_value(manifest).expect("a manifest") }
     }
 
     /// Returns a job for an EtcdBackup that was requested at noon.
     fn backup_job(is_scheduled: bool) -> BackupJob {
-        BackupJob {
-            member: String::new(),
-            port: 1,
-            store: Default::default(),
-            cluster: "shop/demo/u".parse().expect("a name"),
-            cluster_since: Some(at_hour(6)),
-            only_found: false,
-            name: "b".to_owned(),
-            time: at_hour(12),
-            keep: is_scheduled.then(Default::default),
-            spare: None,
-            recoveries: None,
-            leads_to: None,
-            opens: None,
-            opens_of: None,
-            identities: Vec::new(),
-            compress: false,
-            recipients: Vec::new(),
-            log_hours: None,
-            staging: String::new(),
-        }
+        let flags = "--name b --time 2026-12-20T12:00:00Z --cluster-since 2026-12-20T06:00:00Z";
+        BackupJob { keep: is_scheduled.then(Default::default), ..parse_job(flags) }
     }
 
-    fn matches_request(revision: i64, made: &Manifest) -> bool {
-        is_same_backup(&backup_job(made.scheduled), revision, made)
+    fn matches_request(revision: i64, taken: &Manifest) -> bool {
+        is_same_backup(&backup_job(taken.scheduled), revision, taken)
     }
 
     #[test]
@@ -292,19 +256,16 @@ mod tests {
     fn reused_name_takes_a_new_backup_unless_the_revision_went_back() {
         assert!(!matches_request(200, &manifest_at_hour(8, false)));
         assert!(matches_request(1, &manifest_at_hour(8, false)));
-        assert!(
-            matches_request(200, &manifest_at_hour(8, true)),
-            "a scheduled backup's name is never reused"
-        );
+        let scheduled = manifest_at_hour(8, true);
+        assert!(matches_request(200, &scheduled), "a scheduled backup's name is never reused");
     }
 
     /// Requests backup `b` at `age` after the cluster's creation, while each cluster in `has` stores a backup with that
     /// name. Returns the cluster of the reused backup, `new`, or the error message.
     async fn lookup_outcome(age: SignedDuration, only_found: bool, has: &[(&str, u32)]) -> String {
-        let store: Arc<dyn ObjectStore> = Arc::new(object_store::memory::InMemory::new());
+        let store = memory_store();
         for (uid, hour) in has {
-            let cluster: super::super::ClusterPath =
-                format!("shop/demo/{uid}").parse().expect("a name");
+            let cluster: ClusterPath = format!("shop/demo/{uid}").parse().expect("a name");
             let stem = backup_file_stem(at_hour(*hour), 100, "b");
             let path = cluster.directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let manifest = Manifest {
@@ -329,20 +290,16 @@ mod tests {
         let before = [("old", 5)];
         assert_eq!(lookup_outcome(soon, false, &before).await, "shop/demo/old");
         let refused = lookup_outcome(later, false, &before).await;
-        assert!(
-            refused.contains("choose another name") && refused.contains("shop/demo/old"),
-            "{refused}"
-        );
+        assert!(refused.contains("choose another name"), "{refused}");
+        assert!(refused.contains("shop/demo/old"), "{refused}");
         assert_eq!(lookup_outcome(much_later, false, &before).await, "new");
         // Another Kubernetes cluster uses the same names and the same bucket.
         assert_eq!(lookup_outcome(later, false, &[("elsewhere", 7)]).await, "new");
         // This cluster already has a backup with the name.
         assert_eq!(lookup_outcome(later, false, &[("old", 5), ("u", 8)]).await, "new");
         let several = lookup_outcome(soon, false, &[("old", 5), ("older", 4)]).await;
-        assert!(
-            several.contains("shop/demo/old ") && several.contains("shop/demo/older "),
-            "{several}"
-        );
+        assert!(several.contains("shop/demo/old "), "{several}");
+        assert!(several.contains("shop/demo/older "), "{several}");
     }
 
     #[tokio::test]

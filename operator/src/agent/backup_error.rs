@@ -16,7 +16,6 @@ use crate::{
 /// An error while taking a full backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The backup store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
@@ -28,7 +27,6 @@ pub enum BackupError {
          name", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
-    /// An earlier cluster has a backup with this name, and it is unclear whether the user means that one or a new one.
     #[error(
         "an earlier cluster with this name already has a backup with this name: {0}. To back up \
          the current data, choose another name. To restore the earlier backup, reference it and \
@@ -42,25 +40,19 @@ pub enum BackupError {
          prefix, namespace and name in spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),
-    /// The `age` recipients are invalid.
     #[error(transparent)]
     Recipients(#[from] InvalidRecipients),
-    /// The TLS certificates for etcd are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The member cannot be reached.
     #[error("failed to reach member {0}")]
     Unreachable(String, #[source] Box<etcd_client::Error>),
     /// The member has no leader, or rejected the request.
     #[error("member {0} cannot serve a linearizable read")]
     Behind(String, #[source] CallFailed),
-    /// The snapshot download failed.
     #[error("failed to read a snapshot from member {0}")]
     Snapshot(String, #[source] SnapshotError),
-    /// The snapshot is not a valid etcd database.
     #[error("failed to parse the snapshot from member {0}")]
     Unreadable(String, #[source] ReadError),
-    /// The snapshot is older than the revision that the linearizable read returned.
     #[error(
         "member {member} sent a snapshot at revision {sent}, although it had already confirmed \
          revision {confirmed}"
@@ -78,19 +70,15 @@ pub enum BackupError {
     /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.
     #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchError>),
-    /// Compressing or encrypting the snapshot failed.
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),
-    /// The upload to the store failed.
     #[error("failed to store {0}")]
     Upload(String, #[source] object_store::Error),
-    /// The stored object's size differs from the number of bytes uploaded.
     #[error("incomplete upload: the store has {found} bytes of {path}, but {sent} were sent")]
     Cut {
         path: String,
         /// The object's size in the store, in bytes.
         found: u64,
-        /// The number of bytes uploaded.
         sent: u64,
     },
 }

@@ -14,25 +14,22 @@ use super::{
     ClusterPath, Manifest,
     log::{HistoryId, LogFileEntry, LogSpan},
     manifest::{MANIFEST_SUFFIX, PACKED_FORMAT_VERSION, may_belong_to_backup, replace_suffix},
+    selection::MAX_LISTED_BACKUPS,
     store::is_access_denied,
 };
 
 /// An error while listing the backups in a store or reading a manifest.
 #[derive(Debug, thiserror::Error)]
 pub enum CatalogError {
-    /// A read from the store failed.
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
-    /// The credentials lack permission to list objects.
     #[error(
         "the store's credentials are not allowed to list objects, so existing backups cannot be \
          found: grant s3:ListBucket on the bucket, or storage.objects.list"
     )]
     NotListed(#[source] object_store::Error),
-    /// The file is not a valid manifest.
     #[error("failed to parse backup manifest {0}")]
     Damaged(String, #[source] serde_json::Error),
-    /// The manifest has a format version from a later release.
     #[error(
         "backup {name} has format version {format}, but this release supports only up to \
          {PACKED_FORMAT_VERSION}: use a newer operator"
@@ -40,7 +37,6 @@ pub enum CatalogError {
     Format {
         /// The path of the manifest.
         name: String,
-        /// The manifest's format version.
         format: u32,
     },
 }
@@ -69,12 +65,11 @@ impl fmt::Display for StoredBackup {
 
 /// Formats the first few `backups` for an error message.
 pub(super) fn format_backup_list(backups: &[StoredBackup]) -> String {
-    const MAX_LISTED_BACKUPS: usize = 5;
-    let told: Vec<String> =
+    let listed: Vec<String> =
         backups.iter().take(MAX_LISTED_BACKUPS).map(StoredBackup::to_string).collect();
     let rest = backups.len().saturating_sub(MAX_LISTED_BACKUPS);
     let more = if rest > 0 { format!(" and {rest} more") } else { String::new() };
-    format!("{}{more}", told.join(", "))
+    format!("{}{more}", listed.join(", "))
 }
 
 /// Lists a cluster's backup and change log files. If `cluster` has no UID, includes every cluster with that name.
@@ -91,12 +86,12 @@ pub(super) async fn list_cluster_files(
             true => CatalogError::NotListed(error),
             false => CatalogError::Read(folder.to_string(), error),
         })?;
-        let is_one = |file: &ObjectMeta| {
+        let is_at_depth = |file: &ObjectMeta| {
             // Log files are two levels deeper, in `log/HISTORY/`.
             let deeper = if LogSpan::parse_path(&file.location).is_some() { 2 } else { 0 };
             file.location.parts().count() == depth + deeper
         };
-        found.extend(files.into_iter().filter(is_one));
+        found.extend(files.into_iter().filter(is_at_depth));
     }
     Ok(found)
 }
@@ -176,7 +171,6 @@ pub(super) async fn find_backups_by_name(
     Ok(found)
 }
 
-/// Reads and parses the manifest at `file`.
 pub(super) async fn read_manifest(
     store: &Arc<dyn ObjectStore>,
     file: &Path,
@@ -184,9 +178,8 @@ pub(super) async fn read_manifest(
     let failed = |error| CatalogError::Read(file.to_string(), error);
     let text = store.get(file).await.map_err(failed)?.bytes().await;
     let text = text.map_err(failed)?;
-    let format = serde_json::from_slice::<serde_json::Value>(&text).unwrap_or_default()["format"]
-        .as_u64()
-        .and_then(|it| u32::try_from(it).ok());
+    let json: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
+    let format = json["format"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(format) = format.filter(|it| *it > PACKED_FORMAT_VERSION) {
         let name = file.to_string();
         return Err(CatalogError::Format { name, format });
@@ -194,15 +187,11 @@ pub(super) async fn read_manifest(
     let manifest: Manifest = serde_json::from_slice(&text)
         .map_err(|error| CatalogError::Damaged(file.to_string(), error))?;
     let path = replace_suffix(file, MANIFEST_SUFFIX, manifest.snapshot_suffix()).to_string();
-    Ok(StoredBackup {
-        // Earlier releases recorded a path that differs from the actual location.
-        manifest: Manifest { path, ..manifest },
-        file: file.clone(),
-    })
+    // Earlier releases recorded a path that differs from the actual location.
+    Ok(StoredBackup { manifest: Manifest { path, ..manifest }, file: file.clone() })
 }
 
-/// Reads the manifest at `file`. Returns `None` if it is corrupt or from a later release, so that the caller can try
-/// other backups.
+/// Returns `None` for a manifest that is corrupt or from a later release, so that the caller can try other backups.
 pub(super) async fn read_manifest_if_valid(
     store: &Arc<dyn ObjectStore>,
     file: &Path,

@@ -47,15 +47,8 @@ pub(super) async fn copy_to_staging(
     for file in &files {
         let below = file.location.prefix_match(&folder).into_iter().flatten();
         let to: Path = [COPIED_DATA_DIR.into()].into_iter().chain(below).collect();
-        copy_file(
-            &store,
-            &file.location,
-            &Identities::default(),
-            &staging,
-            to.as_ref(),
-            |_| Ok(()),
-        )
-        .await?;
+        let keys = Identities::default();
+        copy_file(&store, &file.location, &keys, &staging, to.as_ref(), |_| Ok(())).await?;
     }
     if list_member_files(&store, &folder).await? != files {
         return Err(RawSnapshotError::InUse(folder.to_string()).into());
@@ -75,9 +68,8 @@ async fn find_data_dir(
             return Ok((folder.clone(), files));
         }
     }
-    let (folder, others) =
-        (candidates[0].to_string(), list_nearby_files(store, &candidates[0]).await);
-    Err(RawSnapshotError::NoDataDir { folder, others }.into())
+    let nearby = list_nearby_files(store, &candidates[0]).await;
+    Err(RawSnapshotError::NoDataDir { folder: candidates[0].to_string(), nearby }.into())
 }
 
 async fn list_member_files(
@@ -102,17 +94,15 @@ pub(super) async fn fetch_from_sidecar(
     let (name, port) = (folder.trim().to_owned(), job.served_at.unwrap_or_default());
     let until = Instant::now() + SIDECAR_STARTUP_TIMEOUT;
     let mut client = loop {
-        let asked = async {
+        let attempt = async {
             let client = context.etcd.dial("127.0.0.1", port).await;
             let client = client.map_err(|error| CallFailed::Unreachable(error.into()))?;
             MemberClient::new(client.clone()).revision().await?;
             Ok::<_, CallFailed>(client)
         };
-        match asked.await {
+        match attempt.await {
             Ok(client) => break client,
-            Err(CallFailed::WantsLogin) => {
-                return Err(FetchError::Locked(name));
-            }
+            Err(CallFailed::WantsLogin) => return Err(FetchError::Locked(name)),
             Err(failed) if Instant::now() >= until => {
                 return Err(FetchError::NotServed(name, Box::new(failed)));
             }

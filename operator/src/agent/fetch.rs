@@ -51,12 +51,10 @@ pub(super) async fn run_fetch(
             raw_snapshot::fetch_raw_snapshot(job, file, edit, &staging, context).await?
         }
     };
-    let reached =
-        RestoredState { revision: to.unwrap_or(backup.revision), time: None, skipped: Vec::new() };
-    Ok(SuccessMessage {
-        done: prepare_volume(job, backup, &staging, context).await?,
-        reached: Some(reached),
-    })
+    let revision = to.unwrap_or(backup.revision);
+    let done = prepare_volume(job, backup, &staging, context).await?;
+    let reached = RestoredState { revision, time: None, skipped: Vec::new() };
+    Ok(SuccessMessage { done, reached: Some(reached) })
 }
 
 /// Checks the quota and empties the new member's data directory. Call it only once the snapshot is fully staged.
@@ -88,9 +86,8 @@ async fn fetch_cluster_backup(
     let FetchJob { from, by_name, to, .. } = job;
     let (prefix, reader, through_log) = (job.store.prefix(), Some(job.version), job.through_log);
     let keys = &Identities::load(&job.identities, &*context.folder).await?;
-    let wanted =
-        BackupQuery { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
-    let found = select_backup(&store, &wanted, cluster).await?;
+    let query = BackupQuery { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
+    let found = select_backup(&store, &query, cluster).await?;
     let reached = found.restored_state();
     let RestoreSelection { stored, log, to, compact, .. } = found;
     let (backup, edit) = (&stored.manifest, RewriteOptions { to, begin_at: job.begin_at, compact });
@@ -100,7 +97,7 @@ async fn fetch_cluster_backup(
         return Err(FetchError::Authentication(backup.name.clone()));
     }
     info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to, skipped = ?reached.skipped, "fetching");
-    let is_as_stored = |checked: Result<VerifiedSnapshot, SnapshotError>| {
+    let verify = |checked: Result<VerifiedSnapshot, SnapshotError>| {
         let failed = match checked {
             Ok(checked) if checked.sha256 == backup.sha256 => return Ok(()),
             Ok(_) => SnapshotError::Damaged,
@@ -110,9 +107,8 @@ async fn fetch_cluster_backup(
     };
     let is_changed = edit != RewriteOptions::default();
     let name = if is_changed { FETCHED_SNAPSHOT_FILE } else { SNAPSHOT_FILE };
-    let copied =
-        download_to_staging(&store, &stored.snapshot_path(), keys, staging, name, is_as_stored)
-            .await;
+    let path = stored.snapshot_path();
+    let copied = download_to_staging(&store, &path, keys, staging, name, verify).await;
     copied.map_err(|why| why.with_backup_context(backup))?;
     if is_changed {
         let log = download_log_files(&store, log, keys, staging).await?;
@@ -127,9 +123,7 @@ async fn check_quota(
     staging: &Arc<dyn ObjectStore>,
     name: &str,
 ) -> Result<(), FetchError> {
-    let Some(quota) = job.quota else {
-        return Ok(());
-    };
+    let Some(quota) = job.quota else { return Ok(()) };
     let written = staging.head(&Path::from(SNAPSHOT_FILE)).await;
     let size = written.map_err(|error| FetchError::Write(SNAPSHOT_FILE.to_owned(), error))?.size;
     if size < quota {
@@ -149,6 +143,5 @@ async fn clear_directory(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Resul
         }
         Ok(())
     };
-    let failed = |error| FetchError::Write(data_dir.to_owned(), error);
-    cleared.await.map_err(failed)
+    cleared.await.map_err(|error| FetchError::Write(data_dir.to_owned(), error))
 }

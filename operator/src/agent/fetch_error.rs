@@ -25,52 +25,40 @@ use crate::{
 /// An error while fetching a backup for a restore.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// The backup store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] CatalogError),
-    /// A read from the store failed or was denied.
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
     /// The `age` secret keys cannot be read.
     #[error(transparent)]
     Keys(#[from] KeyFileError),
-    /// No secret key decrypts the file.
     #[error("failed to decrypt {0}")]
     Encrypted(String, #[source] DecryptionKeyError),
-    /// A compressed or encrypted file is corrupt or truncated.
     #[error("failed to decrypt or decompress {0}")]
     Unpack(String, #[source] UnpackError),
-    /// The store has no backup with the requested name.
     #[error("there is no backup {name} of {cluster} in the store{}", describe_available_backups(.others))]
     NotFound {
         name: String,
-        /// The cluster whose backups were searched.
         cluster: String,
         /// The names of the newest backups that do exist.
         others: Vec<String>,
     },
-    /// Several clusters had this name, and each has a matching backup.
     #[error(
         "several clusters named {cluster} have a matching backup: {}. Select one by giving the \
          cluster as NAMESPACE/NAME/UID, as listed", format_backup_list(.found)
     )]
     Several {
-        /// The name that the clusters share.
         cluster: String,
         /// The matching backup of each cluster.
         found: Vec<StoredBackup>,
     },
-    /// Neither a backup nor the change log covers the restore target.
     #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", describe_target(*.to), format_backup_list(.others))]
     NoMoment {
-        /// The requested restore target.
         to: RestoreTarget,
-        /// The cluster whose backups were searched.
         cluster: String,
-        /// The nearest revisions that can be restored.
         nearest: NearestRevisions,
         /// The newest backups in the store.
         others: Vec<StoredBackup>,
@@ -78,13 +66,11 @@ pub enum FetchError {
     /// The store lacks an object that the latest state needs.
     #[error(transparent)]
     Incomplete(#[from] LatestStateIncomplete),
-    /// A change log file is unreadable.
     #[error("failed to read change log file {0}")]
     Log(String, #[source] LogReadError),
     /// The backup was taken by a newer minor version of etcd than the one that would restore it.
     #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
     Version(String, BackupTooNew),
-    /// The restore target is a time, but a raw snapshot has no timestamps.
     #[error(
         "cannot restore a snapshot file to {0}, because it has no timestamps: specify a \
          revision instead"
@@ -93,7 +79,6 @@ pub enum FetchError {
     /// The raw snapshot or data directory is missing or unusable.
     #[error(transparent)]
     Unfit(#[from] RawSnapshotError),
-    /// The file is not a valid etcd database.
     #[error("failed to read the database in {0}")]
     Unreadable(String, #[source] database::ReadError),
     /// The database exceeds the backend quota, so etcd would reject all writes.
@@ -101,7 +86,6 @@ pub enum FetchError {
         "the data of {name} takes {} MiB and the quota is {} MiB: raise spec.options.quotaBackendBytes, or spec.storage.size if that is not set", size >> 20, quota >> 20
     )]
     Quota {
-        /// The name of the backup.
         name: String,
         /// The database size in bytes.
         size: u64,
@@ -111,10 +95,8 @@ pub enum FetchError {
     /// The backup has etcd authentication enabled, but the new cluster's clients would have no certificates.
     #[error("backup {} {CERTIFICATES_REQUIRED_MESSAGE}", .0)]
     Authentication(String),
-    /// The snapshot does not match its checksum.
     #[error("backup {0} is corrupt")]
     Damaged(String, #[source] SnapshotError),
-    /// Rewriting the snapshot to the requested revisions failed.
     #[error("failed to prepare backup {0}")]
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
@@ -130,7 +112,6 @@ pub enum FetchError {
     /// The snapshot download from the sidecar etcd failed.
     #[error("failed to take a snapshot of data directory {0}")]
     NotRead(String, #[source] SnapshotError),
-    /// A write to the member's volume or the staging directory failed.
     #[error("failed to write to {0}")]
     Write(String, #[source] object_store::Error),
 }
@@ -159,8 +140,8 @@ fn describe_available_backups(names: &[String]) -> String {
     }
 }
 
-fn describe_target(moment: RestoreTarget) -> String {
-    match moment {
+fn describe_target(target: RestoreTarget) -> String {
+    match target {
         RestoreTarget::Revision(revision) => format!("revision {revision}"),
         RestoreTarget::Time(time) => format!("the state at {time}"),
     }
@@ -174,8 +155,8 @@ pub struct NearestRevisions {
 }
 
 impl NearestRevisions {
-    pub(super) fn add_candidate(&mut self, revision: i64, wanted: i64) {
-        if revision <= wanted {
+    pub(super) fn add_candidate(&mut self, revision: i64, target: i64) {
+        if revision <= target {
             self.before = self.before.max(Some(revision));
         } else {
             self.after = Some(self.after.map_or(revision, |it| it.min(revision)));
@@ -232,13 +213,11 @@ impl fmt::Display for LatestStateIncomplete {
 /// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RawSnapshotError {
-    /// The file does not exist.
-    #[error("file {file} was not found in the store{}", describe_nearby_files(.others))]
+    #[error("file {file} was not found in the store{}", describe_nearby_files(.nearby))]
     NotFound {
-        /// The requested path.
         file: String,
         /// Some files that exist near that path.
-        others: Vec<String>,
+        nearby: Vec<String>,
     },
     /// The source changed while it was being copied.
     #[error(
@@ -246,19 +225,15 @@ pub enum RawSnapshotError {
          `etcdctl snapshot save`"
     )]
     InUse(String),
-    /// The directory has no `member` subdirectory.
     #[error("data directory {folder} was not found on the volume{}: specify the directory that \
-         contains `member`", describe_nearby_files(.others))]
+         contains `member`", describe_nearby_files(.nearby))]
     NoDataDir {
-        /// The requested directory.
         folder: String,
         /// Some files that exist near that directory.
-        others: Vec<String>,
+        nearby: Vec<String>,
     },
-    /// The file is empty.
     #[error("{0} is empty")]
     Empty(String),
-    /// The file uses an unsupported compression or archive format.
     #[error(
         "{file} is in the unsupported format {with}: extract the snapshot and store that instead"
     )]
@@ -269,7 +244,7 @@ pub enum RawSnapshotError {
     },
     /// The file is from a newer minor version of etcd. It does not record a patch version.
     #[error(
-        "{file} was written by etcd {made}, which {wanted} cannot read: set spec.version to a \
+        "{file} was written by etcd {made}, which {reader} cannot read: set spec.version to a \
          {made} release"
     )]
     Version {
@@ -277,7 +252,7 @@ pub enum RawSnapshotError {
         /// The minor version of etcd that wrote the file.
         made: String,
         /// The version of etcd that would restore the file.
-        wanted: EtcdVersion,
+        reader: EtcdVersion,
     },
 }
 

@@ -55,21 +55,21 @@ impl BackupQuery<'_> {
     }
 }
 
-/// Finds the backup and log files that match `wanted`. Fails unless exactly one cluster with this name has a match.
+/// Finds the backup and log files that match `query`. Fails unless exactly one cluster with this name has a match.
 pub(super) async fn select_backup(
     store: &Arc<dyn ObjectStore>,
-    wanted: &BackupQuery<'_>,
+    query: &BackupQuery<'_>,
     cluster: &ClusterPath,
 ) -> Result<RestoreSelection, FetchError> {
-    let clusters = list_files_by_uid(store, cluster, wanted.prefix).await?;
+    let clusters = list_files_by_uid(store, cluster, query.prefix).await?;
     let (mut found, mut nearest) = (Vec::new(), NearestRevisions::default());
     for of_uid in clusters.values() {
-        found.extend(search_cluster(store, wanted, of_uid, &mut nearest).await?);
+        found.extend(search_cluster(store, query, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
             let files = clusters.into_values().flat_map(|it| it.manifests).collect();
-            Err(not_found_error(store, wanted, cluster, files, nearest).await?)
+            Err(not_found_error(store, query, cluster, files, nearest).await?)
         }
         1 => Ok(found.remove(0)),
         _ => {
@@ -82,81 +82,71 @@ pub(super) async fn select_backup(
 /// Builds the error for a search without a match. It lists the newest of the manifests in `files`.
 async fn not_found_error(
     store: &Arc<dyn ObjectStore>,
-    wanted: &BackupQuery<'_>,
+    query: &BackupQuery<'_>,
     cluster: &ClusterPath,
     mut files: Vec<Path>,
     nearest: NearestRevisions,
 ) -> Result<FetchError, CatalogError> {
     files.sort_by(|one, other| other.filename().cmp(&one.filename()));
     files.truncate(MAX_LISTED_BACKUPS);
-    let others = read_manifests(store, &files).await?;
+    let mut others = Vec::new();
+    for file in &files {
+        others.push(read_manifest(store, file).await?);
+    }
     let cluster = cluster.to_string();
-    Ok(match wanted.to.filter(|_| !others.is_empty()) {
+    Ok(match query.to.filter(|_| !others.is_empty()) {
         Some(to) => FetchError::NoMoment { to, cluster, nearest, others },
         None => FetchError::NotFound {
-            name: wanted.from.to_owned(),
+            name: query.from.to_owned(),
             cluster,
             others: others.into_iter().map(|it| it.manifest.name).collect(),
         },
     })
 }
 
-async fn read_manifests(
-    store: &Arc<dyn ObjectStore>,
-    files: &[Path],
-) -> Result<Vec<StoredBackup>, CatalogError> {
-    let mut found = Vec::new();
-    for file in files {
-        found.push(read_manifest(store, file).await?);
-    }
-    Ok(found)
-}
-
 /// Searches the files of one cluster UID for a match.
 async fn search_cluster(
     store: &Arc<dyn ObjectStore>,
-    wanted: &BackupQuery<'_>,
+    query: &BackupQuery<'_>,
     files: &ClusterFiles,
     nearest: &mut NearestRevisions,
 ) -> Result<Vec<RestoreSelection>, FetchError> {
-    let is_named = wanted.from != LATEST_BACKUP || wanted.by_name;
-    if !is_named && wanted.to.is_none() && !wanted.through_log {
+    let is_named = query.from != LATEST_BACKUP || query.by_name;
+    if !is_named && query.to.is_none() && !query.through_log {
         return Ok(latest::find_latest_state(store, files).await?.into_iter().collect());
     }
     let mut backups = Vec::new();
     if is_named {
-        backups = find_backups_by_name(store, &files.manifests, wanted.from).await?;
+        backups = find_backups_by_name(store, &files.manifests, query.from).await?;
     } else {
         for file in &files.manifests {
             backups.extend(read_manifest_if_valid(store, file).await?);
         }
     }
-    let (to, time) = match wanted.to {
+    let (to, time) = match query.to {
         Some(RestoreTarget::Revision(to)) => (to, None),
         Some(RestoreTarget::Time(time)) => {
             let known =
-                revision_at_time(store, wanted.keys, &backups, &files.log, time, nearest).await?;
-            let Some((history, to, noted)) = known else {
-                return Ok(Vec::new());
-            };
+                revision_at_time(store, query.keys, &backups, &files.log, time, nearest).await?;
+            let Some((history, to, logged)) = known else { return Ok(Vec::new()) };
             backups.retain(|it| backup_history(it) == Some(history));
-            (to, Some(noted))
+            (to, Some(logged))
         }
         None => {
             let Some(backup) = backups.into_iter().next() else { return Ok(Vec::new()) };
-            if wanted.through_log
-                && let Some(way) = select_via_previous_backup(store, wanted, &backup, files).await?
+            if query.through_log
+                && let Some(found) =
+                    select_via_previous_backup(store, query, &backup, files).await?
             {
-                return Ok(vec![way]);
+                return Ok(vec![found]);
             }
-            return Ok(vec![if is_named {
-                backup.into()
-            } else {
-                select_with_remaining_log(backup, &files.log)
-            }]);
+            if is_named {
+                return Ok(vec![backup.into()]);
+            }
+            return Ok(vec![select_with_remaining_log(backup, &files.log)]);
         }
     };
-    backups.retain(|it| wanted.can_read(it));
+    backups.retain(|it| query.can_read(it));
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
@@ -173,17 +163,17 @@ async fn search_cluster(
 /// gap, or if no earlier backup is usable with this etcd version and these keys.
 async fn select_via_previous_backup(
     store: &Arc<dyn ObjectStore>,
-    wanted: &BackupQuery<'_>,
+    query: &BackupQuery<'_>,
     backup: &StoredBackup,
     files: &ClusterFiles,
 ) -> Result<Option<RestoreSelection>, FetchError> {
-    let (of, life) = (&backup.manifest, backup_history(backup));
+    let (of, history) = (&backup.manifest, backup_history(backup));
     for file in &files.manifests {
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let it = &stored.manifest;
         let is_before =
-            it.revision < of.revision && life.is_some() && backup_history(&stored) == life;
-        if !is_before || !wanted.can_read(&stored) || it.authentication != of.authentication {
+            it.revision < of.revision && history.is_some() && backup_history(&stored) == history;
+        if !is_before || !query.can_read(&stored) || it.authentication != of.authentication {
             continue;
         }
         let LogChain { files, last } =
@@ -191,15 +181,15 @@ async fn select_via_previous_backup(
         if last != of.revision {
             return Ok(None);
         }
-        let way = RestoreSelection {
+        let found = RestoreSelection {
             compact: Some(of.compact_revision),
             ..RestoreSelection::with_log_files(stored, files, last)
         };
         // If the earlier backup's key was retired, test this backup on its own instead of failing.
-        let is_of_other_keys = way.stored.manifest.recipients != of.recipients;
+        let is_of_other_keys = found.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys
-            && matches!(way.check_keys(store, wanted.keys).await, Err(FetchError::Encrypted(..)));
-        return Ok((!is_locked).then_some(way));
+            && matches!(found.check_keys(store, query.keys).await, Err(FetchError::Encrypted(..)));
+        return Ok((!is_locked).then_some(found));
     }
     Ok(None)
 }
@@ -242,8 +232,7 @@ fn select_for_revision(
     Vec::new()
 }
 
-/// Returns the history that was active at `time`, the last revision known to exist then, and the log timestamp that
-/// shows it.
+/// Returns the history active at `time`, the last revision known to exist then, and the log timestamp that shows it.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,
@@ -252,15 +241,15 @@ async fn revision_at_time(
     time: Timestamp,
     nearest: &mut NearestRevisions,
 ) -> Result<Option<(HistoryId, i64, Timestamp)>, FetchError> {
-    let began = |history: &HistoryId| {
+    let started = |history: &HistoryId| {
         let own = backups.iter().filter(|it| backup_history(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
     };
-    let lives = log.iter().filter_map(|(history, files)| Some((began(history)?, *history, files)));
-    let at_that_time = lives.filter(|(began, ..)| *began <= time).max_by_key(|(began, ..)| *began);
-    let Some((_, history, files)) = at_that_time else {
-        return Ok(None);
-    };
+    let histories =
+        log.iter().filter_map(|(history, files)| Some((started(history)?, *history, files)));
+    let at_that_time =
+        histories.filter(|(started, ..)| *started <= time).max_by_key(|(started, ..)| *started);
+    let Some((_, history, files)) = at_that_time else { return Ok(None) };
     // Writes acknowledged before `time` are in the first file whose `until` reaches `time`, or in an earlier one.
     let next = files.iter().position(|(span, _)| span.until >= time);
     let next = next.unwrap_or(files.len());
@@ -280,12 +269,12 @@ async fn revision_at_time(
         found = found.max(Some(known));
         end = Some(span.last);
     }
-    let Some((noted, revision)) = found else { return Ok(None) };
-    if time.duration_since(noted) > MAX_TIMESTAMP_GAP {
+    let Some((logged, revision)) = found else { return Ok(None) };
+    if time.duration_since(logged) > MAX_TIMESTAMP_GAP {
         (nearest.before, nearest.after) = (Some(revision), Some(revision + 1));
         return Ok(None);
     }
-    Ok(Some((history, revision, noted)))
+    Ok(Some((history, revision, logged)))
 }
 
 /// Returns the last timestamp in a log file that is not after `time`, and the last revision before that timestamp.
@@ -303,7 +292,7 @@ async fn last_timestamp_before(
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         match line {
             LogEntry::Write(write) => last = write.kv.mod_revision,
-            LogEntry::Time(noted) if noted <= time => known = Some((noted, last)),
+            LogEntry::Time(logged) if logged <= time => known = Some((logged, last)),
             LogEntry::Time(_) => break,
             LogEntry::Lease { .. } => {}
         }

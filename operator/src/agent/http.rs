@@ -75,33 +75,30 @@ where
 
 /// Builds the production HTTP client, which uses TCP, TLS for `https` URLs, and the proxies set in `variables`. It
 /// trusts Mozilla's root CAs, the system's (or those in `SSL_CERT_FILE`), and those in the store's Secret.
-///
-/// # Errors
-/// See [`HttpClientError`].
 pub fn production_http_client(
     variables: &BTreeMap<String, String>,
 ) -> Result<HttpClient, HttpClientError> {
     let proxies = ProxyRules::new(variables)?;
-    let own = match variables.get(STORE_CA_FILE).map(fs::read) {
-        Some(Ok(own)) => own,
+    let store_ca = match variables.get(STORE_CA_FILE).map(fs::read) {
+        Some(Ok(store_ca)) => store_ca,
         // The Secret has no `ca.crt` key.
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Some(Err(error)) => return Err(HttpClientError::Unreadable(error)),
         None => Vec::new(),
     };
-    let config = trust::client_config(&own)?;
+    let config = trust::client_config(&store_ca)?;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT * 2));
     let with_tls = || {
         HttpsConnectorBuilder::new().with_tls_config(config.clone()).https_or_http().enable_http1()
     };
-    let outward = ProxyConnector {
+    let connector = ProxyConnector {
         proxies: proxies.clone(),
         tcp: tcp.clone(),
         tls: with_tls().wrap_connector(tcp),
     };
-    Ok(client_with_timeouts(with_tls().wrap_connector(outward), Some(proxies)))
+    Ok(client_with_timeouts(with_tls().wrap_connector(connector), Some(proxies)))
 }
 
 /// An `object_store` connector that always returns the same existing client.
@@ -136,11 +133,11 @@ where
         if let Some(proxies) = &self.proxies {
             proxies.add_proxy_headers(&mut request);
         }
-        let answer = timeout(RESPONSE_TIMEOUT, self.client.request(request)).await;
-        let answer = answer.map_err(timeout_error)?;
-        let answer = answer.map_err(|error| self.classify_error(error))?;
+        let response = timeout(RESPONSE_TIMEOUT, self.client.request(request)).await;
+        let response = response.map_err(timeout_error)?;
+        let response = response.map_err(|error| self.classify_error(error))?;
         self.has_answered.store(true, Ordering::Relaxed);
-        Ok(answer.map(|body| HttpResponseBody::new(IdleTimeoutBody::new(body))))
+        Ok(response.map(|body| HttpResponseBody::new(IdleTimeoutBody::new(body))))
     }
 }
 
@@ -148,7 +145,6 @@ fn timeout_error(elapsed: Elapsed) -> HttpError {
     HttpError::new(HttpErrorKind::Timeout, elapsed)
 }
 
-/// The store's certificate is not signed by a trusted CA.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the store's certificate is not signed by a trusted CA: put the CA certificate in the \
@@ -160,11 +156,11 @@ impl<C> TimeoutClient<C> {
     /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried. TLS and DNS errors are
     /// retried if the store has responded before: a starting proxy may serve the wrong certificate for a few seconds.
     fn classify_error(&self, error: legacy::Error) -> HttpError {
-        let objection = trust::find_tls_error(&error);
+        let tls_error = trust::find_tls_error(&error);
         let untrusted = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);
-        let is_untrusted = objection == Some(&untrusted);
-        let is_wrong = objection.is_some() || self.is_persistent_dns_failure(&error);
-        let kind = if is_wrong && !self.has_answered.load(Ordering::Relaxed) {
+        let is_untrusted = tls_error == Some(&untrusted);
+        let is_misconfigured = tls_error.is_some() || self.is_persistent_dns_failure(&error);
+        let kind = if is_misconfigured && !self.has_answered.load(Ordering::Relaxed) {
             HttpErrorKind::Unknown
         } else if error.is_connect() {
             HttpErrorKind::Connect
@@ -190,13 +186,12 @@ impl<C> TimeoutClient<C> {
 /// A response body that fails if no chunk arrives within `BODY_IDLE_TIMEOUT`.
 struct IdleTimeoutBody {
     body: Incoming,
-    patience: Pin<Box<Sleep>>,
+    idle_timer: Pin<Box<Sleep>>,
 }
 
 impl IdleTimeoutBody {
     fn new(body: Incoming) -> Self {
-        let patience = Box::pin(sleep(BODY_IDLE_TIMEOUT));
-        Self { body, patience }
+        Self { body, idle_timer: Box::pin(sleep(BODY_IDLE_TIMEOUT)) }
     }
 }
 
@@ -214,15 +209,14 @@ impl Body for IdleTimeoutBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) {
-            self.patience.as_mut().reset(Instant::now() + BODY_IDLE_TIMEOUT);
+            self.idle_timer.as_mut().reset(Instant::now() + BODY_IDLE_TIMEOUT);
             let frame = frame.map(|frame| {
                 frame.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error))
             });
             return Poll::Ready(frame);
         }
-        ready!(self.patience.as_mut().poll(context));
-        let stalled = HttpError::new(HttpErrorKind::Timeout, ResponseStalled);
-        Poll::Ready(Some(Err(stalled)))
+        ready!(self.idle_timer.as_mut().poll(context));
+        Poll::Ready(Some(Err(HttpError::new(HttpErrorKind::Timeout, ResponseStalled))))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -1,5 +1,4 @@
-//! A minimal HTTP server for long-running agents. Each connection serves one request, and stalled clients are
-//! disconnected.
+//! A minimal HTTP server for long-running agents. It serves one request per connection and drops stalled clients.
 
 use std::{
     convert::Infallible,
@@ -31,11 +30,11 @@ pub type HttpServerStarter =
 /// The time limit for a connection, which serves one request.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Binds a TCP listener to `address` and serves `page` in a background task.
+/// Binds a TCP listener to `address` and serves `handler` in a background task.
 #[must_use]
 pub fn start_http_server(
     address: SocketAddr,
-    page: RequestHandler,
+    handler: RequestHandler,
 ) -> BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
         let listener = match TcpListener::bind(address).await {
@@ -49,7 +48,7 @@ pub fn start_http_server(
             loop {
                 match listener.accept().await {
                     Ok((stream, _)) => {
-                        drop(tokio::spawn(serve_http_connection(stream, Arc::clone(&page))))
+                        drop(tokio::spawn(serve_http_connection(stream, Arc::clone(&handler))))
                     }
                     Err(error) => {
                         warn!(%error, "cannot accept a connection");
@@ -63,12 +62,12 @@ pub fn start_http_server(
 }
 
 /// Serves one HTTP request on `stream`.
-pub async fn serve_http_connection<S>(stream: S, page: RequestHandler)
+pub async fn serve_http_connection<S>(stream: S, handler: RequestHandler)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
-    let answer = service_fn(move |request: Request<Incoming>| {
-        let (status, body) = page(request.uri().path());
+    let service = service_fn(move |request: Request<Incoming>| {
+        let (status, body) = handler(request.uri().path());
         let mut response = Response::new(body);
         *response.status_mut() = status;
         async move { Ok::<_, Infallible>(response) }
@@ -76,7 +75,7 @@ where
     let connection = http1::Builder::new()
         .keep_alive(false)
         .timer(TokioTimer::new())
-        .serve_connection(TokioIo::new(stream), answer);
+        .serve_connection(TokioIo::new(stream), service);
     // Client disconnects and timeouts need no handling.
     let _ = timeout(CONNECTION_TIMEOUT, connection).await;
 }

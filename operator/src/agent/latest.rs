@@ -55,18 +55,15 @@ async fn read_backups(
     Ok(backups)
 }
 
-/// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and sorted newest
-/// first.
+/// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and newest first.
 fn select_latest_state(
     mut backups: Vec<StoredBackup>,
     files: &ClusterFiles,
 ) -> Result<RestoreSelection, LatestStateIncomplete> {
     let newest = backup_of_newest_history(&backups).clone();
     if let Some(known) = orphaned_log_revision(&backups, files) {
-        return Err(LatestStateIncomplete {
-            gap: RevisionGap { restorable: None, known },
-            backup: None,
-        });
+        let gap = RevisionGap { restorable: None, known };
+        return Err(LatestStateIncomplete { gap, backup: None });
     }
     // Without a recorded history, an older backup with a higher revision is from before a quorum recovery.
     backups.retain(|it| match backup_history(&newest) {
@@ -77,13 +74,11 @@ fn select_latest_state(
         backups.into_iter().partition(|it| files.has_snapshot(it));
     let revisions =
         |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
+    let log = log_files_for(&newest, &files.log);
     let restorable = RestorableRevisions::from_copies(DataCopies {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
-        log: log_files_for(&newest, &files.log)
-            .iter()
-            .map(|(span, _)| (span.first, span.last))
-            .collect(),
+        log: log.iter().map(|(span, _)| (span.first, span.last)).collect(),
         volumes: Vec::new(),
     });
     let missing_after = |revision: Option<i64>| {
@@ -117,70 +112,49 @@ fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
 /// The last revision of a log that is newer than every backup, and whose history has no manifest in the store.
 fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
-    let orphans = files
-        .log
-        .iter()
-        .filter(|(history, _)| backups.iter().all(|it| backup_history(it) != Some(**history)));
+    let has_no_backup = |history| backups.iter().all(|it| backup_history(it) != Some(history));
+    let orphans = files.log.iter().filter(|(history, _)| has_no_backup(**history));
     let spans = orphans.flat_map(|(_, files)| files).map(|(span, _)| span);
     spans.filter(|span| span.until > newest).map(|span| span.last).max()
 }
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-    use object_store::{ObjectStoreExt, memory::InMemory, path::Path};
-    use serde_json::json;
-
     use super::*;
-    use crate::agent::{log::LogSpan, protocol::RestoredState};
-
-    fn at_hour(hour: i64) -> Timestamp {
-        format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
-    }
+    use crate::agent::{
+        fixtures::{HISTORY, at_hour, cluster_dir, manifest, memory_store, put},
+        log::LogSpan,
+        protocol::RestoredState,
+    };
 
     #[derive(Clone, Copy)]
     enum StoreFixture {
         /// A backup with its hour and revision.
-        Backup(i64, i64),
+        Backup(u32, i64),
         /// A backup whose snapshot is missing, with its hour and revision.
-        Manifest(i64, i64),
+        Manifest(u32, i64),
         /// A log file with its hour, first and last revision.
-        Log(i64, i64, i64),
+        Log(u32, i64, i64),
         /// A quorum recovery: the objects after it belong to the next history.
         Recovery,
     }
     use StoreFixture::*;
 
     async fn store_with(objects: &[StoreFixture]) -> Arc<dyn ObjectStore> {
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        let (folder, mut history) =
-            (Path::from("shop/demo/u"), HistoryId { cluster: 7, recoveries: 0 });
-        let put =
-            async |path: Path, text: String| store.put(&path, text.into()).await.expect("room");
+        let (store, mut history) = (memory_store(), HISTORY);
         for object in objects {
             match *object {
                 Backup(hour, revision) | Manifest(hour, revision) => {
-                    let manifest = json!({
-                        "format": 1, "name": format!("b{hour}"), "cluster": "shop/demo/u", "time": at_hour(hour),
-                        "revision": revision, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
-                        "hash": 1, "etcdVersion": "3.6.0", "history": history.to_string(),
-                    });
-                    let file = |ending| {
-                        folder
-                            .clone()
-                            .join(format!("20261220T{hour:02}0000Z-{revision}-b.{ending}"))
-                    };
-                    put(file("json"), manifest.to_string()).await;
+                    let manifest = manifest(&format!("b{hour}"), at_hour(hour), revision, history);
+                    let stem = format!("20261220T{hour:02}0000Z-{revision}-b");
+                    put(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
                     if matches!(object, Backup(..)) {
-                        put(file("db"), String::new()).await;
+                        put(&store, &cluster_dir().join(format!("{stem}.db")), "").await;
                     }
                 }
                 Log(hour, first, last) => {
-                    put(
-                        LogSpan { first, last, until: at_hour(hour) }.file_path(&folder, history),
-                        String::new(),
-                    )
-                    .await;
+                    let span = LogSpan { first, last, until: at_hour(hour) };
+                    put(&store, &span.file_path(&cluster_dir(), history), "").await;
                 }
                 Recovery => history.recoveries += 1,
             }
@@ -190,9 +164,8 @@ mod tests {
 
     async fn latest_state(objects: &[StoreFixture]) -> Result<RestoredState, String> {
         let store = store_with(objects).await;
-        let clusters = list_files_by_uid(&store, &"shop/demo/u".parse().expect("a name"), "")
-            .await
-            .expect("a listing");
+        let cluster = "shop/demo/u".parse().expect("a name");
+        let clusters = list_files_by_uid(&store, &cluster, "").await.expect("a listing");
         let found =
             find_latest_state(&store, &clusters["u"]).await.map_err(|why| why.to_string())?;
         Ok(found.expect("a backup").restored_state())
@@ -200,51 +173,36 @@ mod tests {
 
     #[tokio::test]
     async fn the_latest_state_is_the_end_of_the_newest_history() {
-        let reached = |revision, hour| {
-            Ok(RestoredState { revision, time: Some(at_hour(hour)), skipped: Vec::new() })
-        };
-        assert_eq!(
-            latest_state(&[Backup(1, 10), Log(2, 11, 20), Log(3, 21, 25)]).await,
-            reached(25, 3)
-        );
-        assert_eq!(
-            latest_state(&[Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)]).await,
-            reached(32, 4)
-        );
-        assert_eq!(
-            latest_state(&[Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)]).await,
-            reached(15, 3)
-        );
+        for (objects, revision, hour) in [
+            (vec![Backup(1, 10), Log(2, 11, 20), Log(3, 21, 25)], 25, 3),
+            (vec![Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)], 32, 4),
+            (vec![Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)], 15, 3),
+        ] {
+            let state = RestoredState { revision, time: Some(at_hour(hour)), skipped: Vec::new() };
+            assert_eq!(latest_state(&objects).await, Ok(state));
+        }
     }
 
     #[tokio::test]
     async fn a_backup_without_its_snapshot_is_skipped_if_the_log_replaces_it() {
         let reached =
             latest_state(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
-        assert_eq!(
-            reached,
-            Ok(RestoredState { revision: 25, time: Some(at_hour(4)), skipped: vec!["b3".into()] })
-        );
+        let (time, skipped) = (Some(at_hour(4)), vec!["b3".into()]);
+        assert_eq!(reached, Ok(RestoredState { revision: 25, time, skipped }));
     }
 
     #[tokio::test]
     async fn a_missing_object_is_an_error_that_names_what_can_be_restored() {
-        for (objects, cause, way_on) in [
-            (
-                vec![Backup(1, 10), Log(2, 11, 12), Log(4, 20, 25)],
-                "log file after revision 12",
-                "`to: 12`",
-            ),
+        let log_gap = vec![Backup(1, 10), Log(2, 11, 12), Log(4, 20, 25)];
+        let orphaned_log = vec![Backup(1, 10), Recovery, Log(4, 21, 25)];
+        for (objects, cause, advice) in [
+            (log_gap, "log file after revision 12", "`to: 12`"),
             (vec![Backup(1, 10), Manifest(3, 20)], "snapshot of backup b3", "`to: 10`"),
             (vec![Manifest(3, 20), Log(4, 21, 25)], "snapshot of backup b3", "older backup"),
-            (
-                vec![Backup(1, 10), Recovery, Log(4, 21, 25)],
-                "full backup that its log starts from",
-                "older backup",
-            ),
+            (orphaned_log, "full backup that its log starts from", "older backup"),
         ] {
             let error = latest_state(&objects).await.expect_err(cause);
-            assert!(error.contains(cause) && error.contains(way_on), "{error}");
+            assert!(error.contains(cause) && error.contains(advice), "{error}");
         }
     }
 
@@ -253,7 +211,7 @@ mod tests {
         use crate::{agent::find, api::restore_target::RestoreTarget};
         let store =
             store_with(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
-        let wanted = find::BackupQuery {
+        let query = find::BackupQuery {
             from: crate::agent::LATEST_BACKUP,
             by_name: false,
             to: Some(RestoreTarget::Revision(22)),
@@ -264,7 +222,7 @@ mod tests {
         };
         let cluster = "shop/demo/u".parse().expect("a name");
         let reached =
-            find::select_backup(&store, &wanted, &cluster).await.expect("found").restored_state();
+            find::select_backup(&store, &query, &cluster).await.expect("found").restored_state();
         assert_eq!((reached.revision, reached.skipped), (22, vec!["b3".to_owned()]));
     }
 

@@ -28,8 +28,8 @@ pub(super) fn snapshot_suffix(compressed: bool, recipients: &[String]) -> &'stat
 
 /// Returns the manifest path for the snapshot `file`, or `None` if `file` is not a snapshot.
 pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
-    let ending = SNAPSHOT_SUFFIXES.into_iter().find(|it| file.as_ref().ends_with(it))?;
-    Some(replace_suffix(file, ending, MANIFEST_SUFFIX))
+    let suffix = SNAPSHOT_SUFFIXES.into_iter().find(|it| file.as_ref().ends_with(it))?;
+    Some(replace_suffix(file, suffix, MANIFEST_SUFFIX))
 }
 
 /// Truncates a long public key for the manifest. A post-quantum key would fill half of the termination message.
@@ -42,7 +42,6 @@ pub(super) fn truncate_recipient(recipient: &str) -> String {
 }
 
 impl Manifest {
-    /// Returns the file suffix of this backup's snapshot.
     pub(super) fn snapshot_suffix(&self) -> &'static str {
         snapshot_suffix(self.compressed, &self.recipients)
     }
@@ -57,7 +56,6 @@ pub struct ClusterPath {
     pub uid: Option<String>,
 }
 
-/// The error for a string that is neither `NAMESPACE/NAME` nor `NAMESPACE/NAME/UID`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a cluster as NAMESPACE/NAME or NAMESPACE/NAME/UID, got {0:?}")]
 pub struct InvalidClusterPath(String);
@@ -108,9 +106,9 @@ impl ClusterPath {
     }
 }
 
-/// Returns `file` with the suffix `ending` replaced by `other`.
-pub(super) fn replace_suffix(file: &Path, ending: &str, other: &str) -> Path {
-    let stem = file.as_ref().strip_suffix(ending);
+/// Returns `file` with `suffix` replaced by `other`.
+pub(super) fn replace_suffix(file: &Path, suffix: &str, other: &str) -> Path {
+    let stem = file.as_ref().strip_suffix(suffix);
     let path = Path::parse(format!("{}{other}", stem.unwrap_or(file.as_ref())));
     path.expect("replacing the suffix keeps a path valid")
 }
@@ -126,15 +124,13 @@ fn short_name_hash(name: &str) -> String {
     hex::encode(&Sha256::digest(name)[..4])
 }
 
-/// Whether `file` may belong to the backup called `name`. File names from earlier releases have no name hash and always
-/// match.
+/// Whether `file` may belong to the backup `name`. File names from earlier releases have no hash and always match.
 pub(super) fn may_belong_to_backup(file: &Path, name: &str) -> bool {
     let stem = file.filename().and_then(|it| it.split('.').next());
     let own = stem.and_then(|it| it.splitn(3, '-').nth(2));
     own.is_none_or(|own| own == short_name_hash(name))
 }
 
-/// The file suffix of a manifest.
 pub(super) const MANIFEST_SUFFIX: &str = ".json";
 /// The file suffix of an uncompressed, unencrypted snapshot.
 pub(super) const PLAIN_SNAPSHOT_SUFFIX: &str = ".db";

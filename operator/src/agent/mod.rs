@@ -269,7 +269,6 @@ pub struct AgentContext {
     pub http: HttpClient,
     /// Opens a mounted directory by its path.
     pub folder: Arc<DirectoryOpener>,
-    /// Environment variables.
     pub variables: BTreeMap<String, String>,
     /// The wall clock.
     pub clock: Arc<dyn Clock>,
@@ -297,7 +296,6 @@ pub enum AgentError {
 }
 
 impl AgentError {
-    /// Returns the process exit code for this error.
     fn exit_code(&self) -> u8 {
         match self {
             Self::Follow(failed) if failed.needs_full_backup() => EXIT_NEEDS_BACKUP,
@@ -308,12 +306,22 @@ impl AgentError {
 }
 
 impl AgentContext {
+    async fn dial(
+        &self,
+        host: &str,
+        port: u16,
+        tls: Option<&TlsClient>,
+    ) -> Result<etcd_client::Client, etcd_client::Error> {
+        match tls {
+            None => self.etcd.dial(host, port).await,
+            Some(tls) => self.etcd.dial_tls(host, port, tls).await,
+        }
+    }
+
     /// Builds the TLS client for etcd from the environment variables. Returns `None` if the cluster does not use TLS.
     fn tls_client(&self) -> Result<Option<TlsClient>, TlsError> {
         let variable = |name| self.variables.get(name).cloned();
-        let Some(name) = variable(SERVER_NAME_ENV_VAR) else {
-            return Ok(None);
-        };
+        let Some(name) = variable(SERVER_NAME_ENV_VAR) else { return Ok(None) };
         let authorities = split_pem_bundle(&variable(CA_ENV_VAR).unwrap_or_default());
         let own = CertKeyPair {
             certificate: variable(CLIENT_CERT_ENV_VAR).unwrap_or_default(),
@@ -325,9 +333,6 @@ impl AgentContext {
 
 impl Agent {
     /// Runs the agent to completion. The log archiver has no result, and returns `None` when it is stopped.
-    ///
-    /// # Errors
-    /// See [`AgentError`].
     pub async fn run(&self, context: &AgentContext) -> Result<Option<AgentOutcome>, AgentError> {
         Ok(self.run_subcommand(context).await?.map(|it| it.done))
     }
@@ -353,24 +358,20 @@ impl Agent {
             Ok(Some(success)) => (0, serde_json::to_string(&success).unwrap_or_default()),
             Ok(None) => (0, String::new()),
             Err(failed) => {
-                let told = error_chain(&failed);
+                let text = error_chain(&failed);
                 // The pod's cloud role may have lost its permissions, and a new pod may be given a different role.
-                let may_be_outdated = match self {
-                    Self::Follow(job) => job.store.service_account_name().is_some(),
-                    _ => false,
-                };
+                let may_be_outdated =
+                    matches!(self, Self::Follow(job) if job.store.service_account_name().is_some());
                 let code = match failed.exit_code() {
-                    1 if may_be_outdated && store::mentions_access_denied(&told) => {
+                    1 if may_be_outdated && store::mentions_access_denied(&text) => {
                         EXIT_NEEDS_NEW_POD
                     }
                     code => code,
                 };
-                let message = store::with_configuration_hint(told);
+                let text = store::with_configuration_hint(text);
                 match failed {
-                    AgentError::Backup(why) => {
-                        (code, protocol::with_reason(&message, why.reason()))
-                    }
-                    _ => (code, message),
+                    AgentError::Backup(why) => (code, protocol::with_reason(&text, why.reason())),
+                    _ => (code, text),
                 }
             }
         }
@@ -380,3 +381,6 @@ impl Agent {
 fn parse_json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
     serde_json::from_str(text)
 }
+
+#[cfg(test)]
+mod fixtures;

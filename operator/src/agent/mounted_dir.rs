@@ -1,5 +1,4 @@
-//! Opens mounted directories as object stores, and deletes the partial uploads that killed agents left on a store
-//! volume.
+//! Opens mounted directories as object stores, and deletes killed agents' partial uploads from a store volume.
 //!
 //! Invariants: complete files are never deleted here.
 
@@ -19,8 +18,7 @@ use super::{BackupJob, ClusterPath, STORE_MOUNT, log::LOG_DIR};
 /// A partial upload that has not been modified for this long is considered abandoned.
 const ABANDONED_UPLOAD_AGE: Duration = Duration::from_secs(3600);
 
-/// Opens a mounted directory as an object store. On the store volume, files are fsynced before they get their final
-/// name.
+/// Opens a mounted directory as an object store. On the store volume, files are fsynced before their final rename.
 ///
 /// # Errors
 /// Fails if the directory does not exist.
@@ -29,11 +27,11 @@ pub fn open_directory(path: &str) -> object_store::Result<Arc<dyn ObjectStore>> 
     Ok(Arc::new(open_local_store(path, is_store)?))
 }
 
-fn open_local_store(path: &str, is_lasting: bool) -> object_store::Result<LocalFileSystem> {
+fn open_local_store(path: &str, is_durable: bool) -> object_store::Result<LocalFileSystem> {
     // Some file systems (SMB) flush on close and reject fsync on a directory.
     let can_sync = || File::open(path).and_then(|it| it.sync_all()).is_ok();
     let folder = LocalFileSystem::new_with_prefix(path)?;
-    Ok(folder.with_automatic_cleanup(true).with_fsync(is_lasting && can_sync()))
+    Ok(folder.with_automatic_cleanup(true).with_fsync(is_durable && can_sync()))
 }
 
 impl BackupJob {
@@ -60,10 +58,8 @@ impl BackupJob {
             let folder = folder.path();
             let logs = read_dir_or_empty(&folder.join(LOG_DIR))?.into_iter().map(|it| it.path());
             for folder in logs.chain([folder]) {
-                for file in read_dir_or_empty(&folder)?
-                    .into_iter()
-                    .filter(|it| is_abandoned_upload(it, now))
-                {
+                let files = read_dir_or_empty(&folder)?;
+                for file in files.iter().filter(|it| is_abandoned_upload(it, now)) {
                     info!(path = %file.path().display(), "deleting a partial upload of an earlier agent");
                     fs::remove_file(file.path())?;
                 }
@@ -74,13 +70,10 @@ impl BackupJob {
 }
 
 fn read_dir_or_empty(folder: &Path) -> io::Result<Vec<DirEntry>> {
+    use io::ErrorKind::{NotADirectory, NotFound};
     match fs::read_dir(folder) {
         Ok(entries) => entries.collect(),
-        Err(error)
-            if [io::ErrorKind::NotFound, io::ErrorKind::NotADirectory].contains(&error.kind()) =>
-        {
-            Ok(Vec::new())
-        }
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(Vec::new()),
         Err(error) => Err(error),
     }
 }
@@ -100,23 +93,8 @@ fn is_abandoned_upload(file: &DirEntry, now: SystemTime) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clap::{Args, FromArgMatches};
-
     use super::*;
-
-    fn backup_job() -> BackupJob {
-        let store = r#"{"volume": {"claimName": "c", "subPath": "prod"}}"#;
-        let words = [
-            ["--member", "m"],
-            ["--store", store],
-            ["--cluster", "shop/demo/u2"],
-            ["--name", "b"],
-            ["--time", "2026-12-20T06:00:00Z"],
-        ];
-        let words = ["backup"].into_iter().chain(words.into_iter().flatten());
-        let command = BackupJob::augment_args(clap::Command::new("backup"));
-        BackupJob::from_arg_matches(&command.get_matches_from(words)).expect("a job")
-    }
+    use crate::agent::fixtures::parse_job;
 
     #[test]
     fn only_abandoned_uploads_are_deleted() {
@@ -131,7 +109,7 @@ mod tests {
             "prod/shop/demo/u2/b.json#12",
             "prod/shop/demo/u2/log/7f-0/1-2-x.jsonl.zst#3",
         ];
-        let whole = [
+        let complete = [
             "prod/shop/demo/u2/a.db",
             "prod/shop/demo/u2/a#1.db",
             "prod/shop/demo/u2/log/7f-0/1-2-x.jsonl.zst",
@@ -139,26 +117,27 @@ mod tests {
             "prod/shop/demo/readme",
             "prod/shop/other/u3/a.db#1",
         ];
-        left.into_iter().chain(whole).for_each(write);
+        left.into_iter().chain(complete).for_each(write);
         let exists = |path: &&str| mount.path().join(path).exists();
         let written = fs::metadata(mount.path().join(left[1])).and_then(|it| it.modified());
         let now = written.expect("a time");
-        backup_job().delete_abandoned_uploads(mount.path(), now).expect("to tidy");
+        let store = r#"--store {"volume":{"claimName":"c","subPath":"prod"}}"#;
+        let job: BackupJob = parse_job(&format!("{store} --name b --time 2026-12-20T06:00:00Z"));
+        job.delete_abandoned_uploads(mount.path(), now).expect("to tidy");
         assert!(left.iter().all(exists), "a recent upload may still be in progress");
-        backup_job()
-            .delete_abandoned_uploads(mount.path(), now + 2 * ABANDONED_UPLOAD_AGE)
+        job.delete_abandoned_uploads(mount.path(), now + 2 * ABANDONED_UPLOAD_AGE)
             .expect("to tidy");
         assert!(!left.iter().any(exists));
-        assert!(whole.iter().all(exists));
+        assert!(complete.iter().all(exists));
     }
 
     #[test]
     fn only_the_store_volume_uses_fsync() {
         let mount = tempfile::tempdir().expect("a folder");
         let path = mount.path().to_str().expect("a path");
-        let told =
-            |is_lasting| format!("{:?}", open_local_store(path, is_lasting).expect("a folder"));
-        assert!(told(true).contains("fsync: true"), "{}", told(true));
-        assert!(told(false).contains("fsync: false"), "staging files need no fsync");
+        let describe =
+            |is_durable| format!("{:?}", open_local_store(path, is_durable).expect("a folder"));
+        assert!(describe(true).contains("fsync: true"), "{}", describe(true));
+        assert!(describe(false).contains("fsync: false"), "staging files need no fsync");
     }
 }

@@ -57,7 +57,6 @@ pub(crate) const CLIENT_KEY_ENV_VAR: &str = "ETCD_KEY";
 pub struct Manifest {
     /// The manifest format version.
     pub format: u32,
-    /// Name of the backup.
     pub name: String,
     /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: String,
@@ -141,8 +140,7 @@ pub(super) fn with_reason(message: &str, reason: BackupWaitReason) -> String {
     format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
-/// Splits a termination message into its text and its reason. Messages from Kubernetes and from earlier builds have no
-/// reason.
+/// Splits a termination message into text and reason. Messages from Kubernetes and earlier builds have no reason.
 pub(crate) fn split_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
     let Some((text, name)) = message.rsplit_once(REASON_SEPARATOR) else { return (message, None) };
     let reason = serde_json::from_value(Value::from(name.trim()));
@@ -159,9 +157,7 @@ mod tests {
         let message = with_reason(text, BackupWaitReason::UploadFailed);
         assert_eq!(split_reason(&message), (text, Some(BackupWaitReason::UploadFailed)));
         assert_eq!(split_reason("Evicted: full"), ("Evicted: full", None));
-        assert_eq!(
-            split_reason("x\nreason=OfANewerBuild"),
-            ("x", Some(BackupWaitReason::AttemptFailed))
-        );
+        let unknown = split_reason("x\nreason=OfANewerBuild");
+        assert_eq!(unknown, ("x", Some(BackupWaitReason::AttemptFailed)));
     }
 }

@@ -44,26 +44,25 @@ pub(super) async fn prune_backups(
     rule: &Keep,
     mut done: AgentOutcome,
 ) -> AgentOutcome {
-    let (gone, unfinished) = match find_prunable_files(store, job, rule).await {
+    let (expired, unfinished) = match find_prunable_files(store, job, rule).await {
         Ok(found) => found,
         Err(error) => {
             warn!(%error, "failed to list expired backups");
             return done;
         }
     };
-    let mut refused = 0;
-    for backup in gone {
+    let mut failures = 0;
+    for backup in expired {
         done.pruned.push(backup.manifest.name.clone());
-        if serde_json::to_string(&done)
-            .is_ok_and(|words| words.len() > MAX_TERMINATION_MESSAGE_BYTES)
-        {
+        let message = serde_json::to_string(&done);
+        if message.is_ok_and(|it| it.len() > MAX_TERMINATION_MESSAGE_BYTES) {
             done.pruned.pop();
             break;
         }
         if !try_delete(store, &backup.file).await {
             done.pruned.pop();
-            refused += 1;
-            if refused == MAX_FAILED_DELETES {
+            failures += 1;
+            if failures == MAX_FAILED_DELETES {
                 return done;
             }
             continue;
@@ -108,9 +107,8 @@ async fn find_prunable_files(
     let kept_of = |backups: &[StoredBackup]| {
         let times = backups.iter().map(|it| it.manifest.time).collect();
         let mut kept = backups_after_log_gaps(backups, &files, job);
-        kept.extend(
-            retained_backups(&times, rule).into_iter().chain(recovery_window_base(&times, job)),
-        );
+        kept.extend(retained_backups(&times, rule));
+        kept.extend(recovery_window_base(&times, job));
         kept
     };
     // A backup without its snapshot must not displace one that can be restored. It is kept too, because the snapshot
@@ -140,24 +138,24 @@ fn backups_after_log_gaps(
     files: &[ObjectMeta],
     job: &BackupJob,
 ) -> BTreeSet<Timestamp> {
-    let promised = job.log_hours.map(SignedDuration::from_hours);
-    let Some(oldest) = promised.and_then(|it| job.time.checked_sub(it).ok()) else {
+    let window = job.log_hours.map(SignedDuration::from_hours);
+    let Some(oldest) = window.and_then(|it| job.time.checked_sub(it).ok()) else {
         return BTreeSet::new();
     };
     let log = group_log_files(files.iter().map(|it| &it.location));
-    let mut lives: BTreeMap<HistoryId, Vec<&StoredBackup>> = BTreeMap::new();
+    let mut histories: BTreeMap<HistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
         if let Some(history) = backup.manifest.history.as_ref().and_then(|it| it.parse().ok()) {
-            lives.entry(history).or_default().push(backup);
+            histories.entry(history).or_default().push(backup);
         }
     }
     let mut found = BTreeSet::new();
-    for (history, mut of_life) in lives {
-        of_life.sort_by_key(|it| it.manifest.revision);
+    for (history, mut of_history) in histories {
+        of_history.sort_by_key(|it| it.manifest.revision);
         let spans =
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
-        let snapshots = of_life.iter().map(|it| it.manifest.revision).collect();
+        let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
         let restorable = RestorableRevisions::from_copies(DataCopies {
             snapshots,
             log: spans.collect(),
@@ -167,7 +165,7 @@ fn backups_after_log_gaps(
         let ranges = restorable.ranges.iter();
         let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
         let starts = ranges.filter_map(|range| {
-            of_life.get(of_life.partition_point(|it| it.manifest.revision < *range.start()))
+            of_history.get(of_history.partition_point(|it| it.manifest.revision < *range.start()))
         });
         found.extend(starts.map(|it| it.manifest.time).filter(|time| *time >= oldest));
     }
@@ -180,24 +178,19 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
         let modified = Timestamp::from_second(file.last_modified.timestamp());
         modified.is_ok_and(|it| now.duration_since(it) > ORPHANED_SNAPSHOT_AGE)
     };
-    let is_alone = |file: &&ObjectMeta| {
+    let is_orphan = |file: &&ObjectMeta| {
         manifest_path_for(&file.location).is_some_and(|it| !paths.contains(&it))
     };
-    let found = files.iter().filter(is_alone).filter(|it| is_old(it));
+    let found = files.iter().filter(is_orphan).filter(|it| is_old(it));
     found.map(|it| it.location.clone()).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::{Args, FromArgMatches};
-    use object_store::memory::InMemory;
-    use serde_json::json;
-
     use super::{super::log::LogSpan, *};
-
-    fn at_hour(hour: u32) -> Timestamp {
-        format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
-    }
+    use crate::agent::fixtures::{
+        HISTORY, at_hour, cluster_dir, manifest, memory_store, parse_job, put,
+    };
 
     #[test]
     fn orphaned_snapshots_are_found_with_any_suffix() {
@@ -210,62 +203,42 @@ mod tests {
             e_tag: None,
             version: None,
         };
-        assert_eq!(
-            orphaned_snapshots(&names.map(file).collect::<Vec<_>>(), at_hour(1)),
-            alone.map(Path::from)
-        );
+        let files: Vec<_> = names.map(file).collect();
+        assert_eq!(orphaned_snapshots(&files, at_hour(1)), alone.map(Path::from));
     }
 
     #[tokio::test]
     async fn backup_is_kept_for_the_log_only_after_a_gap() {
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        let folder = Path::from("shop/demo/u");
-        let history = HistoryId { cluster: 7, recoveries: 0 };
-        for (hour, revision) in [(1, 10), (2, 20), (3, 30), (4, 40), (5, 50)] {
-            let manifest = json!({
-                "format": 1, "name": revision.to_string(), "cluster": "shop/demo/u", "time": at_hour(hour),
-                "revision": revision, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
-                "hash": 1, "etcdVersion": "3.6.0", "history": history.to_string(), "scheduled": true,
-            });
-            let file = folder.clone().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
-            store.put(&file, manifest.to_string().into()).await.expect("room");
+        let store = memory_store();
+        for (hour, revision) in [(1, 10_i64), (2, 20), (3, 30), (4, 40), (5, 50)] {
+            let mut manifest = manifest(&revision.to_string(), at_hour(hour), revision, HISTORY);
+            manifest["scheduled"] = true.into();
+            let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
+            put(&store, &file, manifest).await;
         }
         // The log has a gap between revisions 22 and 30.
-        for (first, last) in [(11, 22), (31, 50)] {
-            let file = LogSpan { first, last, until: at_hour(5) }.file_path(&folder, history);
-            store.put(&file, "x".into()).await.expect("room");
-        }
-        let words = ["backup", "--member", "m", "--cluster", "shop/demo/u", "--name", "n"];
-        let more = ["--time", "2026-12-20T06:00:00Z", "--log-hours", "24"];
-        let words =
-            words.into_iter().chain(more).chain(["--store", r#"{"volume": {"claimName": "c"}}"#]);
-        let command = BackupJob::augment_args(clap::Command::new("backup"));
-        let job = BackupJob::from_arg_matches(&command.get_matches_from(words)).expect("a job");
+        let log_file = |first, last| {
+            LogSpan { first, last, until: at_hour(5) }.file_path(&cluster_dir(), HISTORY)
+        };
+        put(&store, &log_file(11, 22), "x").await;
+        put(&store, &log_file(31, 50), "x").await;
+        let job: BackupJob = parse_job("--name n --time 2026-12-20T06:00:00Z --log-hours 24");
         let rule = Keep { last: 1, daily: 0, weekly: 0 };
-        let (gone, _) =
-            find_prunable_files(&store, &job, &rule).await.expect("the listing succeeds");
-        let gone: Vec<_> = gone.iter().map(|it| it.manifest.name.as_str()).collect();
-        assert_eq!(gone, ["20", "40"]);
+        let prunable = async |job: &BackupJob| {
+            let (expired, _) = find_prunable_files(&store, job, &rule).await.expect("a listing");
+            expired.into_iter().map(|it| it.manifest.name).collect::<Vec<_>>()
+        };
+        assert_eq!(prunable(&job).await, ["20", "40"]);
 
         // A backup that was made late does not prune itself.
-        let late = BackupJob { name: "20".to_owned(), ..job.clone() };
-        let (gone, _) =
-            find_prunable_files(&store, &late, &rule).await.expect("the listing succeeds");
-        assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
+        assert_eq!(prunable(&BackupJob { name: "20".to_owned(), ..job.clone() }).await, ["40"]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
-        let snapshot = folder.join("20261220T020000Z-20-x.db");
-        store.put(&snapshot, "x".into()).await.expect("room");
-        let (gone, _) =
-            find_prunable_files(&store, &job, &rule).await.expect("the listing succeeds");
-        assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
+        put(&store, &cluster_dir().join("20261220T020000Z-20-x.db"), "x").await;
+        assert_eq!(prunable(&job).await, ["40"]);
 
         // Without the second log file, nothing continues backups 30 and 40.
-        let file = LogSpan { first: 31, last: 50, until: at_hour(5) }
-            .file_path(&Path::from("shop/demo/u"), history);
-        store.delete(&file).await.expect("deleted");
-        let (gone, _) =
-            find_prunable_files(&store, &job, &rule).await.expect("the listing succeeds");
-        assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [30, 40]);
+        store.delete(&log_file(31, 50)).await.expect("deleted");
+        assert_eq!(prunable(&job).await, ["30", "40"]);
     }
 }

@@ -1,7 +1,6 @@
 //! Restores from raw snapshots: `etcdctl snapshot save` files and members' `db` files, which have no manifest.
 //!
-//! Invariants: a checksum is verified if the file has one. A `db` file has none, so all its rows are read before it is
-//! restored.
+//! Invariants: a checksum is verified if there is one. A `db` file has none, so all its rows are read before a restore.
 
 use std::sync::Arc;
 
@@ -18,7 +17,7 @@ use super::{
     fetch_error::{FetchError, RawSnapshotError},
     manifest::PLAIN_FORMAT_VERSION,
     packing::Identities,
-    snapshot::{self, SnapshotError, VerifiedSnapshot},
+    snapshot::{PAGE_ALIGNMENT_BYTES, SnapshotError, VerifiedSnapshot},
     staging::{
         FETCHED_SNAPSHOT_FILE, check_supported_format, download_to_staging, rewrite_snapshot,
     },
@@ -45,14 +44,13 @@ pub(super) async fn fetch_raw_snapshot(
     let store = open_store(&job.store, &folder, context).await?;
     let found = find_snapshot_file(&store, &paths, &folder).await?;
     info!(file = %found.location, bytes = found.size, "fetching");
-    let begins = read_meta_pages(&store, &found).await?;
+    let header = read_meta_pages(&store, &found).await?;
     let path = &found.location;
     let keys = Identities::load(&job.identities, &*context.folder).await?;
-    let checked = download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, |it| {
-        optional_checksum(it, path)
-    })
-    .await?;
-    if checked.is_none() && begins != read_meta_pages(&store, &found).await? {
+    let verify = |checked| optional_checksum(checked, path);
+    let checked =
+        download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
+    if checked.is_none() && header != read_meta_pages(&store, &found).await? {
         return Err(RawSnapshotError::InUse(found.location.to_string()).into());
     }
     let found = StagedDatabase {
@@ -91,9 +89,7 @@ pub(super) async fn validate_and_rewrite(
     let backup = Manifest {
         format: PLAIN_FORMAT_VERSION,
         name: name.clone(),
-        cluster: String::new(),
         time: modified,
-        scheduled: false,
         revision: keys.revision,
         compact_revision: keys.compact_revision,
         hash: keys.hash,
@@ -101,15 +97,13 @@ pub(super) async fn validate_and_rewrite(
         sha256,
         etcd_version: summary.version.unwrap_or_default(),
         authentication: Some(summary.authentication),
-        history: None,
         path,
-        compressed: false,
-        recipients: Vec::new(),
+        ..Manifest::default()
     };
     if let Err(why) = job.version.check_can_restore(&backup.etcd_version) {
         let EtcdVersion { major, minor, .. } = why.made;
         let made = format!("{major}.{minor}");
-        return Err(RawSnapshotError::Version { file: name, made, wanted: job.version }.into());
+        return Err(RawSnapshotError::Version { file: name, made, reader: job.version }.into());
     }
     if summary.authentication && !job.certificates {
         return Err(FetchError::Authentication(name));
@@ -118,8 +112,7 @@ pub(super) async fn validate_and_rewrite(
     Ok(backup)
 }
 
-/// Returns the candidate paths for `file`: below the store's prefix, or verbatim, because users often paste a path that
-/// includes the prefix.
+/// Returns `file` below the store's prefix, and verbatim, because users often paste a path that includes the prefix.
 pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
@@ -148,15 +141,15 @@ async fn find_snapshot_file(
             }
             Ok(found) => {
                 let failed = |error| FetchError::Read(path.to_string(), error);
-                let begins = store.get_range(path, 0..found.size.min(8)).await.map_err(failed)?;
-                return check_supported_format(&begins, path).map(|()| found);
+                let header = store.get_range(path, 0..found.size.min(8)).await.map_err(failed)?;
+                return check_supported_format(&header, path).map(|()| found);
             }
             Err(object_store::Error::NotFound { .. }) => {}
             Err(error) => return Err(FetchError::Read(path.to_string(), error)),
         }
     }
-    let others = list_nearby_files(store, folder).await;
-    Err(RawSnapshotError::NotFound { file: paths[0].to_string(), others }.into())
+    let nearby = list_nearby_files(store, folder).await;
+    Err(RawSnapshotError::NotFound { file: paths[0].to_string(), nearby }.into())
 }
 
 /// Reads the start of a database, which holds the two meta pages. Every write changes one of them.
@@ -192,9 +185,7 @@ fn optional_checksum(
     match checked {
         Ok(checked) => Ok(Some(checked)),
         // A member's `db` file consists of whole pages, without a trailing checksum.
-        Err(SnapshotError::Incomplete(size))
-            if size > 0 && size % snapshot::PAGE_ALIGNMENT_BYTES == 0 =>
-        {
+        Err(SnapshotError::Incomplete(size)) if size > 0 && size % PAGE_ALIGNMENT_BYTES == 0 => {
             Ok(None)
         }
         Err(failed) => Err(FetchError::Damaged(path.to_string(), failed)),

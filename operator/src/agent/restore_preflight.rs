@@ -16,21 +16,21 @@ use super::{
     packing::Identities,
 };
 
-/// Returns the backup's result `made`, unless the target of the restore that follows cannot be restored.
+/// Returns the backup's result `outcome`, unless the target of the restore that follows cannot be restored.
 pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
-    made: Result<AgentOutcome, BackupError>,
+    outcome: Result<AgentOutcome, BackupError>,
 ) -> Result<AgentOutcome, BackupError> {
-    let Some(goal) = job.leads_to.map(|it| it.to_string()).or_else(|| job.opens.clone()) else {
-        return made;
+    let Some(target) = job.leads_to.map(|it| it.to_string()).or_else(|| job.opens.clone()) else {
+        return outcome;
     };
-    let reader = made.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
-    let way = async {
+    let reader = outcome.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
+    let check = async {
         let keys = &Identities::load(&job.identities, &*context.folder).await?;
         let name = job.opens.as_deref().filter(|it| *it != LATEST_TARGET);
-        let wanted = BackupQuery {
+        let query = BackupQuery {
             from: name.unwrap_or(LATEST_BACKUP),
             by_name: name.is_some(),
             to: job.leads_to,
@@ -40,16 +40,16 @@ pub(super) async fn check_restore_target(
             keys,
         };
         let found =
-            select_backup(store, &wanted, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
+            select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
         found.check_keys(store, keys).await
     };
-    match way.await {
-        Ok(()) => made,
+    match check.await {
+        Ok(()) => outcome,
         Err(why @ (FetchError::Encrypted(..) | FetchError::Keys(_))) => {
-            Err(BackupError::NoKey(goal, why.into()))
+            Err(BackupError::NoKey(target, why.into()))
         }
         // Reporting an upload failure instead would wrongly imply that the keys match.
-        Err(why) if !job.identities.is_empty() => Err(BackupError::NoWay(goal, why.into())),
-        Err(why) => made.and(Err(BackupError::NoWay(goal, why.into()))),
+        Err(why) if !job.identities.is_empty() => Err(BackupError::NoWay(target, why.into())),
+        Err(why) => outcome.and(Err(BackupError::NoWay(target, why.into()))),
     }
 }

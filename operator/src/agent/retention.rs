@@ -57,7 +57,7 @@ mod tests {
 
     use super::*;
 
-    fn retention_policy(last: u32, daily: u32, weekly: u32) -> Keep {
+    fn policy(last: u32, daily: u32, weekly: u32) -> Keep {
         Keep { last, daily, weekly }
     }
 
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn keeps_the_latest_daily_and_weekly_backups() {
         assert_eq!(
-            retained_times(&retention_policy(2, 3, 2)),
+            retained_times(&policy(2, 3, 2)),
             [
                 "2026-12-19T18:00:00Z",
                 "2026-12-20T18:00:00Z",
@@ -83,24 +83,24 @@ mod tests {
                 "2026-12-21T12:00:00Z",
             ]
         );
-        assert_eq!(retained_times(&retention_policy(8, 7, 4)).len(), 8 + 4 + 2);
+        assert_eq!(retained_times(&policy(8, 7, 4)).len(), 8 + 4 + 2);
     }
 
     #[test]
     fn newest_backup_is_always_kept() {
-        assert_eq!(retained_times(&retention_policy(0, 0, 0)), ["2026-12-21T12:00:00Z"]);
-        assert!(retained_backups(&BTreeSet::new(), &retention_policy(0, 0, 0)).is_empty());
+        assert_eq!(retained_times(&policy(0, 0, 0)), ["2026-12-21T12:00:00Z"]);
+        assert!(retained_backups(&BTreeSet::new(), &policy(0, 0, 0)).is_empty());
     }
 
     #[test]
     fn incremental_pruning_matches_pruning_once() {
-        let rule = retention_policy(3, 4, 3);
-        let mut there = BTreeSet::new();
+        let rule = policy(3, 4, 3);
+        let mut kept_so_far = BTreeSet::new();
         for time in four_weeks_of_backups() {
-            there.insert(time);
-            there = retained_backups(&there, &rule);
+            kept_so_far.insert(time);
+            kept_so_far = retained_backups(&kept_so_far, &rule);
         }
         // Pruning after each backup keeps the same backups as pruning once at the end.
-        assert_eq!(there, retained_backups(&four_weeks_of_backups(), &rule));
+        assert_eq!(kept_so_far, retained_backups(&four_weeks_of_backups(), &rule));
     }
 }

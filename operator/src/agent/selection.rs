@@ -45,11 +45,8 @@ impl RestoreSelection {
 
     pub(super) fn restored_state(&self) -> RestoredState {
         let revision = self.to.unwrap_or(self.stored.manifest.revision);
-        RestoredState {
-            revision,
-            time: self.time,
-            skipped: self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect(),
-        }
+        let skipped = self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect();
+        RestoredState { revision, time: self.time, skipped }
     }
 
     /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
@@ -64,16 +61,11 @@ impl RestoreSelection {
         };
         let backup = &self.stored.manifest;
         if !backup.recipients.is_empty() {
-            open(self.stored.snapshot_path())
-                .await
-                .map_err(|why| why.with_backup_context(backup))?;
+            let opened = open(self.stored.snapshot_path()).await;
+            opened.map_err(|why| why.with_backup_context(backup))?;
         }
-        let log: Vec<Path> = self
-            .log
-            .iter()
-            .filter(|it| RevisionFingerprint::from_path(it).is_some())
-            .cloned()
-            .collect();
+        let mut log = self.log.clone();
+        log.retain(|it| RevisionFingerprint::from_path(it).is_some());
         stream::iter(log).map(open).buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
     }
 }

@@ -17,8 +17,7 @@ use tracing::warn;
 
 use crate::tls::hex;
 
-/// The download fails if no data arrives for this long. A member that cannot read its disk sends empty messages
-/// forever.
+/// The maximum wait for data. A member that cannot read its disk sends empty messages forever.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The length of the SHA-256 checksum at the end of a snapshot.
@@ -39,16 +38,12 @@ pub enum SnapshotError {
     /// The member rejected the request, or the stream broke.
     #[error("the member's snapshot stream failed")]
     Member(#[source] Box<etcd_client::Error>),
-    /// The member sent no data within `SNAPSHOT_IDLE_TIMEOUT`.
     #[error("the member sent nothing for {SNAPSHOT_IDLE_TIMEOUT:?}")]
     Silent,
-    /// The snapshot is truncated. Holds the number of bytes received.
     #[error("the snapshot is truncated after {0} bytes")]
     Incomplete(u64),
-    /// The snapshot does not match its checksum.
     #[error("the snapshot does not match its checksum")]
     Damaged,
-    /// Writing to the staging directory failed.
     #[error("failed to write the snapshot to the staging directory")]
     Staging(#[source] object_store::Error),
 }
@@ -97,8 +92,8 @@ pub(super) async fn download_snapshot(
     staging: &Arc<dyn ObjectStore>,
     file: &Path,
 ) -> Result<VerifiedSnapshot, SnapshotError> {
-    let broke = |error| SnapshotError::Member(Box::new(error));
-    let mut stream = client.snapshot().await.map_err(broke)?;
+    let stream_error = |error| SnapshotError::Member(Box::new(error));
+    let mut stream = client.snapshot().await.map_err(stream_error)?;
     let mut writer = multipart_writer(staging, file, 0);
     let received = receive_and_verify(&mut stream, &mut writer).await;
     let closed = finish_or_abort(writer, received).await;
@@ -109,15 +104,13 @@ async fn receive_and_verify(
     stream: &mut SnapshotStreaming,
     writer: &mut BufWriter,
 ) -> Result<VerifiedSnapshot, SnapshotError> {
-    let broke = |error| SnapshotError::Member(Box::new(error));
+    let stream_error = |error| SnapshotError::Member(Box::new(error));
     let mut check = ChecksumVerifier::default();
     let mut until = Instant::now() + SNAPSHOT_IDLE_TIMEOUT;
     loop {
         let message = timeout_at(until, stream.message()).await;
         let message = message.map_err(|_| SnapshotError::Silent)?;
-        let Some(message) = message.map_err(broke)? else {
-            break;
-        };
+        let Some(message) = message.map_err(stream_error)? else { break };
         if Instant::now() >= until {
             return Err(SnapshotError::Silent);
         }
@@ -157,10 +150,7 @@ pub(super) async fn finish_or_abort<T, E>(
     }
     let closed = writer.shutdown().await;
     // The writer wraps the store's error in an I/O error.
-    closed.map_err(|error| object_store::Error::Generic {
-        store: "store",
-        source: Box::new(error),
-    })?;
+    closed.map_err(|it| object_store::Error::Generic { store: "store", source: Box::new(it) })?;
     Ok(written)
 }
 
@@ -171,7 +161,7 @@ mod tests {
     use futures::{StreamExt, stream::BoxStream};
     use object_store::{
         CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
-        PutMultipartOptions, PutOptions, PutPayload, PutResult, UploadPart,
+        PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
     };
 
     use super::*;
@@ -183,17 +173,17 @@ mod tests {
         bytes
     }
 
-    fn verify_in_chunks(bytes: &[u8], piece: usize) -> Result<VerifiedSnapshot, SnapshotError> {
+    fn verify_in_chunks(bytes: &[u8], chunk: usize) -> Result<VerifiedSnapshot, SnapshotError> {
         let mut check = ChecksumVerifier::default();
-        bytes.chunks(piece).for_each(|piece| check.update(piece));
+        bytes.chunks(chunk).for_each(|chunk| check.update(chunk));
         check.finish()
     }
 
     #[test]
     fn snapshot_verifies_with_any_chunk_size() {
         let whole = snapshot_bytes(3);
-        for piece in [1, 7, 31, 32, 33, 1000, 5000] {
-            let checked = verify_in_chunks(&whole, piece).expect("a whole snapshot");
+        for chunk in [1, 7, 31, 32, 33, 1000, 5000] {
+            let checked = verify_in_chunks(&whole, chunk).expect("a whole snapshot");
             assert_eq!(checked.size, 3 * 512 + 32);
         }
     }
@@ -227,11 +217,11 @@ mod tests {
             Box::pin(async { Err(out_of_space_error()) })
         }
 
-        async fn complete(&mut self) -> object_store::Result<PutResult> {
+        async fn complete(&mut self) -> Result<PutResult> {
             Err(out_of_space_error())
         }
 
-        async fn abort(&mut self) -> object_store::Result<()> {
+        async fn abort(&mut self) -> Result<()> {
             self.0.store(true, Ordering::Relaxed);
             Ok(())
         }
@@ -239,12 +229,7 @@ mod tests {
 
     #[async_trait::async_trait]
     impl ObjectStore for RejectingBucket {
-        async fn put_opts(
-            &self,
-            _: &Path,
-            _: PutPayload,
-            _: PutOptions,
-        ) -> object_store::Result<PutResult> {
+        async fn put_opts(&self, _: &Path, _: PutPayload, _: PutOptions) -> Result<PutResult> {
             Err(out_of_space_error())
         }
 
@@ -252,30 +237,30 @@ mod tests {
             &self,
             _: &Path,
             _: PutMultipartOptions,
-        ) -> object_store::Result<Box<dyn MultipartUpload>> {
+        ) -> Result<Box<dyn MultipartUpload>> {
             Ok(Box::new(self.clone()))
         }
 
-        async fn get_opts(&self, _: &Path, _: GetOptions) -> object_store::Result<GetResult> {
+        async fn get_opts(&self, _: &Path, _: GetOptions) -> Result<GetResult> {
             Err(out_of_space_error())
         }
 
         fn delete_stream(
             &self,
-            _: BoxStream<'static, object_store::Result<Path>>,
-        ) -> BoxStream<'static, object_store::Result<Path>> {
+            _: BoxStream<'static, Result<Path>>,
+        ) -> BoxStream<'static, Result<Path>> {
             futures::stream::empty().boxed()
         }
 
-        fn list(&self, _: Option<&Path>) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
+        fn list(&self, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
             futures::stream::empty().boxed()
         }
 
-        async fn list_with_delimiter(&self, _: Option<&Path>) -> object_store::Result<ListResult> {
+        async fn list_with_delimiter(&self, _: Option<&Path>) -> Result<ListResult> {
             Err(out_of_space_error())
         }
 
-        async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> object_store::Result<()> {
+        async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
             Err(out_of_space_error())
         }
     }
@@ -290,7 +275,7 @@ mod tests {
                 writer.put(Bytes::from_static(&[0; 1 << 20])).await?;
             }
         };
-        let written: object_store::Result<()> = written.await;
+        let written: Result<()> = written.await;
         let closed = finish_or_abort(writer, written).await;
         assert!(closed.expect("nothing else is wrong").is_err());
         assert!(bucket.0.load(Ordering::Relaxed));

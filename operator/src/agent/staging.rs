@@ -43,16 +43,16 @@ pub(super) async fn download_log_files(
     if !files.is_empty() {
         info!(files = files.len(), "fetching the change log");
     }
-    let bring = async |(number, from): (usize, Path)| {
+    let download = async |(number, from): (usize, Path)| {
         let to = Path::from(LOG_DIR).join(number.to_string());
         let written = |error| FetchError::Write(to.to_string(), error);
         let mut writer =
             BufWriter::with_capacity(Arc::clone(staging), to.clone(), DOWNLOAD_BUFFER_BYTES);
         let copied = async {
             let read = |why| FetchError::from_unpack_error(&from, why);
-            let mut pieces = decrypt_stream(read_chunks(store, &from), keys).await.map_err(read)?;
-            while let Some(piece) = pieces.try_next().await.map_err(read)? {
-                writer.put(piece).await.map_err(written)?;
+            let mut chunks = decrypt_stream(read_chunks(store, &from), keys).await.map_err(read)?;
+            while let Some(chunk) = chunks.try_next().await.map_err(read)? {
+                writer.put(chunk).await.map_err(written)?;
             }
             Ok(())
         };
@@ -60,22 +60,19 @@ pub(super) async fn download_log_files(
         snapshot::finish_or_abort(writer, copied).await.map_err(written)??;
         Ok(to)
     };
-    stream::iter(files.into_iter().enumerate())
-        .map(bring)
-        .buffered(MAX_CONCURRENT_DOWNLOADS)
-        .try_collect()
-        .await
+    let downloads = stream::iter(files.into_iter().enumerate()).map(download);
+    downloads.buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
 }
 
-/// Fails if `begins`, the first bytes of `file`, indicate an unsupported compression or archive format.
-pub(super) fn check_supported_format(begins: &[u8], file: &Path) -> Result<(), FetchError> {
-    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| begins.starts_with(with));
+/// Fails if `header`, the first bytes of `file`, indicate an unsupported compression or archive format.
+pub(super) fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> {
+    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| header.starts_with(with));
     packed.map_or(Ok(()), |(_, with)| {
         Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
     })
 }
 
-/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Keeps the file only if `judge`
+/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Keeps the file only if `verify`
 /// accepts the result of the checksum verification.
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
@@ -83,22 +80,22 @@ pub(super) async fn download_to_staging<T>(
     keys: &Identities,
     staging: &Arc<dyn ObjectStore>,
     name: &str,
-    judge: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
+    verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
 ) -> Result<T, FetchError> {
     let written = |error| FetchError::Write(name.to_owned(), error);
     let mut writer = snapshot::multipart_writer(staging, &Path::from(name), 0);
     let copied = async {
         let read = |why| FetchError::from_unpack_error(from, why);
-        let mut pieces = unpack_stream(read_chunks(store, from), keys).await.map_err(read)?;
+        let mut chunks = unpack_stream(read_chunks(store, from), keys).await.map_err(read)?;
         let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
-        while let Some(piece) = pieces.try_next().await.map_err(read)? {
+        while let Some(chunk) = chunks.try_next().await.map_err(read)? {
             if std::mem::take(&mut is_first) {
-                check_supported_format(&piece, from)?;
+                check_supported_format(&chunk, from)?;
             }
-            check.update(&piece);
-            writer.put(piece).await.map_err(written)?;
+            check.update(&chunk);
+            writer.put(chunk).await.map_err(written)?;
         }
-        judge(check.finish())
+        verify(check.finish())
     };
     let copied = copied.await;
     snapshot::finish_or_abort(writer, copied).await.map_err(written)?

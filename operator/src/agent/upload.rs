@@ -27,10 +27,10 @@ pub(super) async fn upload_snapshot(
     let path = snapshot_path(manifest)?;
     let mut writer = snapshot::multipart_writer(store, &path, manifest.size);
     let copied = async {
-        let mut pieces = staging.get(file).await.map_err(failed)?.into_stream();
+        let mut chunks = staging.get(file).await.map_err(failed)?.into_stream();
         let mut sent = 0;
-        while let Some(piece) = pieces.try_next().await.map_err(failed)? {
-            let packed = packer.pack_chunk(&piece)?;
+        while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
+            let packed = packer.pack_chunk(&chunk)?;
             // The writer would buffer every empty chunk until its part is full.
             if !packed.is_empty() {
                 sent += packed.len() as u64;

@@ -19,30 +19,26 @@ fn stall_timeout(backups: &BackupsView) -> SignedDuration {
     MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
-/// Returns the status, reason and message of `BackedUp` for continuous backup, or `None` if it is disabled or there is
-/// nothing to report.
+/// Returns the `BackedUp` condition for continuous backup, or `None` if it is disabled or there is nothing to report.
 pub(super) fn continuous_condition(
     backups: &BackupsView,
     now: Timestamp,
 ) -> Option<(bool, &'static str, String)> {
     let keep = &backups.options.continuous.as_ref()?.keep;
-    let (log, follower) = (&backups.log, backups.log.follower.as_ref());
+    let (log, archiver) = (&backups.log, backups.log.follower.as_ref());
     let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
-    if let Some((_, why)) = failing.filter(|_| follower.is_none()) {
-        return Some((
-            false,
-            ContinuousBackupView::FALLING_BEHIND,
-            format!("writes are not being archived: {why}"),
-        ));
+    if let Some((_, why)) = failing.filter(|_| archiver.is_none()) {
+        let message = format!("writes are not being archived: {why}");
+        return Some((false, ContinuousBackupView::FALLING_BEHIND, message));
     }
-    if let Some(since) = log.stalled_since.or(follower.and_then(|it| it.silent_since))
+    if let Some(since) = log.stalled_since.or(archiver.and_then(|it| it.silent_since))
         && (log.was_behind || now.duration_since(since) >= stall_timeout(backups))
     {
         let latest = backups.latest.as_ref();
         let latest = latest.and_then(|it| Some((it.name.as_ref()?, it.time?)));
         let latest = latest
             .map(|(name, time)| format!("; the latest full backup, {name}, was taken at {time}"));
-        let why = follower.map_or("the log archiver pod does not exist", |it| {
+        let why = archiver.map_or("the log archiver pod does not exist", |it| {
             it.why.as_deref().unwrap_or("the log archiver pod reports no reason")
         });
         let message = format!(
@@ -52,7 +48,7 @@ pub(super) fn continuous_condition(
         return Some((false, ContinuousBackupView::FALLING_BEHIND, message));
     }
     // A pod that is only being recreated is not reported.
-    follower?;
+    archiver?;
     let since = continuous_status(backups)?.since?.0;
     let message = format!(
         "every write is archived within seconds; point-in-time recovery is available from \
@@ -63,13 +59,13 @@ pub(super) fn continuous_condition(
 
 pub(super) fn continuous_status(backups: &BackupsView) -> Option<ContinuousStatus> {
     backups.options.continuous.as_ref()?;
-    let follower = backups.log.follower.as_ref();
-    let following = follower.is_some_and(|it| it.silent_since.is_none());
+    let archiver = backups.log.follower.as_ref();
+    let following = archiver.is_some_and(|it| it.silent_since.is_none());
     // A stalled archiver that finds a full backup newer than the end of the log may resume from it, leaving a gap.
     let completed = backups.latest.as_ref().and_then(|it| it.completed);
     let is_passed_over =
         |it: &ArchiverView| it.silent_since.is_some_and(|since| completed > Some(since));
-    let has_gap = follower.is_some_and(|it| it.wants_backup.is_some() || is_passed_over(it));
+    let has_gap = archiver.is_some_and(|it| it.wants_backup.is_some() || is_passed_over(it));
     let known = backups.log.known.since.clone().filter(|_| !has_gap);
     let latest = || backups.latest.as_ref()?.time.filter(|_| following);
     Some(ContinuousStatus { following, since: known.or_else(|| latest().map(Time)) })
@@ -80,6 +76,7 @@ mod tests {
     use super::*;
     use crate::{
         api::{BackupOptions, Continuous},
+        backup::backed_up_condition,
         observe::LatestBackup,
     };
 
@@ -87,23 +84,17 @@ mod tests {
         format!("2026-12-20T{text}Z").parse().expect("a time")
     }
 
-    fn backups(follower: ArchiverView, known: ContinuousStatus) -> BackupsView {
+    fn backups(archiver: ArchiverView, known: ContinuousStatus) -> BackupsView {
+        let continuous = Some(Continuous::default());
         BackupsView {
-            options: BackupOptions {
-                continuous: Some(Continuous::default()),
-                ..BackupOptions::default()
-            },
+            options: BackupOptions { continuous, ..BackupOptions::default() },
             since: Some(at("01:00:00")),
             latest: Some(LatestBackup {
                 name: Some("b".to_owned()),
                 time: Some(at("06:00:00")),
                 ..LatestBackup::default()
             }),
-            log: ContinuousBackupView {
-                follower: Some(follower),
-                known,
-                ..ContinuousBackupView::default()
-            },
+            log: ContinuousBackupView { follower: Some(archiver), known, ..Default::default() },
             ..BackupsView::default()
         }
     }
@@ -118,23 +109,19 @@ mod tests {
         let follows = backups(ArchiverView::default(), ContinuousStatus::default());
         let known = continuous_status(&follows).expect("continuous backup is enabled");
         assert_eq!((known.following, known.since.as_ref()), (true, Some(&Time(at("06:00:00")))));
-        let told = |backups: &BackupsView, now| {
-            super::super::backed_up_condition(backups, at(now))
-                .map(|(holds, reason, _)| (holds, reason))
+        let condition = |backups: &BackupsView, now| {
+            backed_up_condition(backups, at(now)).map(|(holds, reason, _)| (holds, reason))
         };
-        assert_eq!(told(&follows, "07:00:00"), Some((true, "Continuous")));
+        assert_eq!(condition(&follows, "07:00:00"), Some((true, "Continuous")));
         let away = backups(stalled_archiver("07:00:00"), known);
-        assert_eq!(told(&away, "07:04:59"), Some((true, "Continuous")));
-        assert_eq!(told(&away, "07:05:00"), Some((false, "FallingBehind")));
-        let (_, _, message) =
-            super::super::backed_up_condition(&away, at("07:05:00")).expect("told");
-        assert!(
-            message.contains("503 SlowDown; the latest full backup, b, was taken at"),
-            "{message}"
-        );
+        assert_eq!(condition(&away, "07:04:59"), Some((true, "Continuous")));
+        assert_eq!(condition(&away, "07:05:00"), Some((false, "FallingBehind")));
+        let (_, _, message) = backed_up_condition(&away, at("07:05:00")).expect("a condition");
+        let expected = "503 SlowDown; the latest full backup, b, was taken at";
+        assert!(message.contains(expected), "{message}");
         // Nothing is reported before the archiver has run for the first time.
         let new = backups(stalled_archiver("07:00:00"), ContinuousStatus::default());
-        assert_eq!(told(&new, "07:01:00"), None);
+        assert_eq!(condition(&new, "07:01:00"), None);
     }
 
     #[test]

@@ -27,25 +27,24 @@ pub(crate) fn predates_cluster(
     if backup.is_copy() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
         return true;
     }
-    let note = |key| backup.annotations().get(key);
-    if let Some((replaced, _)) = note(BEFORE_RESTORE_ANNOTATION).and_then(|it| it.split_once('/')) {
+    let annotation = |key| backup.annotations().get(key);
+    let before_restore = annotation(BEFORE_RESTORE_ANNOTATION);
+    if let Some((replaced, _)) = before_restore.and_then(|it| it.split_once('/')) {
         return cluster_id.is_none_or(|id| id != replaced);
     }
     let name = backup.name_any();
-    if note(BEFORE_UPGRADE_ANNOTATION).is_some() {
+    if annotation(BEFORE_UPGRADE_ANNOTATION).is_some() {
         let uid = cluster.uid().unwrap_or_default();
         let own = uid.get(..4).unwrap_or(&uid);
         return !name.split('-').any(|part| part == own);
     }
-    let Some(since) = cluster.creation_timestamp().map(|it| it.0) else {
-        return false;
-    };
-    let asked_for = note(SCHEDULED_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
+    let Some(since) = cluster.creation_timestamp().map(|it| it.0) else { return false };
+    let scheduled = annotation(SCHEDULED_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
     let in_name = || {
         parse_time_from_name(&name, &cluster.name_any())
             .map(|it| it.saturating_add(MAX_OFFSET_BEHIND_UTC))
     };
-    let time = asked_for.or_else(|| in_name()?.ok());
+    let time = scheduled.or_else(|| in_name()?.ok());
     time.is_some_and(|time| time < since)
 }
 
@@ -98,22 +97,15 @@ mod tests {
     fn automatic_backups_of_another_cluster_are_detected() {
         assert!(is_earlier_backup("x", with_annotation(BEFORE_RESTORE_ANNOTATION, "c0/b")));
         assert!(!is_earlier_backup("x", with_annotation(BEFORE_RESTORE_ANNOTATION, "c1/b")));
-        assert!(is_earlier_backup(
-            "demo-to-3-6-ffff",
-            with_annotation(BEFORE_UPGRADE_ANNOTATION, "3.6.17")
-        ));
-        assert!(!is_earlier_backup(
-            "demo-to-3-6-ab12-2",
-            with_annotation(BEFORE_UPGRADE_ANNOTATION, "3.6.17")
-        ));
+        let upgrade = || with_annotation(BEFORE_UPGRADE_ANNOTATION, "3.6.17");
+        assert!(is_earlier_backup("demo-to-3-6-ffff", upgrade()));
+        assert!(!is_earlier_backup("demo-to-3-6-ab12-2", upgrade()));
     }
 
     #[test]
     fn a_user_named_backup_is_new_unless_velero_restored_it() {
         assert!(!is_earlier_backup("before-migration", json!({})));
-        assert!(is_earlier_backup(
-            "before-migration",
-            json!({"labels": {VELERO_RESTORE_LABEL: "r"}})
-        ));
+        let restored = json!({"labels": {VELERO_RESTORE_LABEL: "r"}});
+        assert!(is_earlier_backup("before-migration", restored));
     }
 }

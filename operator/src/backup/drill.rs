@@ -22,11 +22,8 @@ const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 pub enum DrillStep {
     /// Do nothing for now.
     Wait,
-    /// Create a single-member cluster from a backup.
-    Begin {
-        /// Name of the backup to restore.
-        backup: String,
-    },
+    /// Create a single-member cluster from the named backup.
+    Begin { backup: String },
     /// Delete the drill's temporary cluster.
     CleanUp,
 }
@@ -44,22 +41,19 @@ pub fn plan_drill(
         let (Some(time), Some(backup)) = (due_drill_time(backups, now), latest) else {
             return (DrillStep::Wait, status);
         };
-        let scheduled = Some(Time(time));
-        let status = DrillStatus { scheduled, ..status };
+        let status = DrillStatus { scheduled: Some(Time(time)), ..status };
         return (DrillStep::Begin { backup }, status);
     };
     // The operator may have crashed after creating the cluster and before recording that in the status.
-    let begun = due_drill_time(backups, cluster.created).map(Time);
-    let status = DrillStatus { scheduled: begun.or(status.scheduled), ..status };
-    let is_told = status.backup.as_ref() == Some(&cluster.backup)
+    let started = due_drill_time(backups, cluster.created).map(Time);
+    let status = DrillStatus { scheduled: started.or(status.scheduled), ..status };
+    let is_recorded = status.backup.as_ref() == Some(&cluster.backup)
         && status.ended.as_ref().is_some_and(|it| it.0 >= cluster.created);
-    if cluster.terminating || is_told {
+    if cluster.terminating || is_recorded {
         let step = if cluster.terminating { DrillStep::Wait } else { DrillStep::CleanUp };
         return (step, status);
     }
-    let Some(result) = drill_result(cluster, now) else {
-        return (DrillStep::Wait, status);
-    };
+    let Some(result) = drill_result(cluster, now) else { return (DrillStep::Wait, status) };
     (DrillStep::Wait, finished_drill_status(status, &cluster.backup, result, now))
 }
 
@@ -83,7 +77,7 @@ pub fn finished_drill_status(
 fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<String>, String>> {
     let age = now.duration_since(cluster.created);
     let given_up = match &cluster.trouble {
-        Some(trouble) => (age >= DRILL_ERROR_TIMEOUT).then(|| Err(trouble.clone())),
+        Some(error) => (age >= DRILL_ERROR_TIMEOUT).then(|| Err(error.clone())),
         None => (age >= DRILL_TIMEOUT).then(|| {
             Err(format!("the backup was not restored and verified within {DRILL_TIMEOUT:?}"))
         }),
@@ -110,10 +104,7 @@ mod tests {
 
     fn backups(drill: DrillStatus) -> BackupsView {
         BackupsView {
-            options: BackupOptions {
-                drill: Some("0 3 * * *".to_owned()),
-                ..BackupOptions::default()
-            },
+            options: BackupOptions { drill: Some("0 3 * * *".to_owned()), ..Default::default() },
             since: Some(at("01:00:00")),
             latest: Some(LatestBackup { name: Some("b".to_owned()), ..LatestBackup::default() }),
             drill,
@@ -143,16 +134,16 @@ mod tests {
         };
         assert_eq!(step(&none, None, "02:59:59").0, DrillStep::Wait);
         let backup = "b".to_owned();
-        let (begin, begun) = step(&none, None, "03:00:05");
+        let (begin, started) = step(&none, None, "03:00:05");
         assert_eq!(begin, DrillStep::Begin { backup });
-        assert_eq!(step(&begun, None, "03:00:20").0, DrillStep::Wait);
+        assert_eq!(step(&started, None, "03:00:20").0, DrillStep::Wait);
         let restored = cluster(Some(Ok(None)), None);
         // The operator crashed before it recorded the start of the drill.
-        let (wait, told) = step(&none, Some(&restored), "03:01:00");
-        assert_eq!((wait, told.passed), (DrillStep::Wait, Some(true)));
-        assert_eq!(told.scheduled, begun.scheduled);
-        assert_eq!(step(&told, Some(&restored), "03:01:01").0, DrillStep::CleanUp);
-        assert_eq!(step(&told, None, "03:02:00").0, DrillStep::Wait);
+        let (wait, recorded) = step(&none, Some(&restored), "03:01:00");
+        assert_eq!((wait, recorded.passed), (DrillStep::Wait, Some(true)));
+        assert_eq!(recorded.scheduled, started.scheduled);
+        assert_eq!(step(&recorded, Some(&restored), "03:01:01").0, DrillStep::CleanUp);
+        assert_eq!(step(&recorded, None, "03:02:00").0, DrillStep::Wait);
     }
 
     fn drill_at(
@@ -178,10 +169,9 @@ mod tests {
 
     #[test]
     fn a_drill_that_could_not_compare_says_so() {
-        let mut restored = cluster(Some(Ok(None)), None);
-        restored.compared = Some(Ok(Some("not compared".to_owned())));
-        let told = drill_at(DrillStatus::default(), Some(&restored), "03:01:00").1;
-        assert_eq!(told.passed, Some(true), "etcd started from the backup");
-        assert_eq!(told.message.as_deref(), Some("not compared"));
+        let restored = cluster(Some(Ok(Some("not compared".to_owned()))), None);
+        let recorded = drill_at(DrillStatus::default(), Some(&restored), "03:01:00").1;
+        assert_eq!(recorded.passed, Some(true), "etcd started from the backup");
+        assert_eq!(recorded.message.as_deref(), Some("not compared"));
     }
 }

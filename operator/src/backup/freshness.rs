@@ -14,6 +14,9 @@ use crate::{
 /// Time after the second missed scheduled backup until the latest backup counts as too old.
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
+/// The status, reason and message of the `BackedUp` condition.
+type Verdict = (bool, &'static str, String);
+
 /// Returns the time at which the latest backup becomes too old, or `None` if it never does.
 fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
@@ -27,8 +30,7 @@ fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     second.checked_add(MISSED_BACKUP_GRACE_PERIOD).ok()
 }
 
-/// Returns the status, reason and message of the `BackedUp` condition, or `None` if no regular backups or drills are
-/// configured.
+/// Returns the status, reason and message of `BackedUp`, or `None` if no regular backups or drills are configured.
 #[must_use]
 pub fn backed_up_condition(
     backups: &BackupsView,
@@ -65,19 +67,16 @@ pub fn backed_up_condition(
 }
 
 /// Appends the last drill's warning, if any, to the condition's message.
-fn with_drill_warning(
-    backups: &BackupsView,
-    (holds, reason, mut message): (bool, &'static str, String),
-) -> (bool, &'static str, String) {
+fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): Verdict) -> Verdict {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
-    if let Some(doubt) = drill.and_then(|it| it.message.as_ref()) {
-        message = format!("{message}; warning from the last restore drill: {doubt}");
+    if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
+        message = format!("{message}; warning from the last restore drill: {warning}");
     }
     (holds, reason, message)
 }
 
 /// Returns a false `BackedUp` condition if the last drill failed to restore its backup.
-fn drill_failed_condition(backups: &BackupsView) -> Option<(bool, &'static str, String)> {
+fn drill_failed_condition(backups: &BackupsView) -> Option<Verdict> {
     let drill = &backups.drill;
     backups.options.drill.as_ref()?;
     let backup = drill.backup.as_ref().filter(|_| drill.passed == Some(false))?;
@@ -86,10 +85,7 @@ fn drill_failed_condition(backups: &BackupsView) -> Option<(bool, &'static str, 
     Some((false, "DrillFailed", message))
 }
 
-fn freshness_condition(
-    backups: &BackupsView,
-    now: Timestamp,
-) -> Option<(bool, &'static str, String)> {
+fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<Verdict> {
     let latest = backups.latest.clone().unwrap_or_default();
     let last = latest.time.or(backups.since)?;
     let until = fresh_until(backups, last)?;
@@ -171,12 +167,12 @@ mod tests {
     fn a_backup_is_too_old_an_hour_after_the_second_missing_one() {
         // On weekdays only, and this is a Friday: Monday's and Tuesday's are missing.
         let weekdays = Some("0 9 * * 1-5");
-        let judge = |now| condition_at(weekdays, None, now);
-        assert_eq!(judge("2026-12-22T09:59:59Z"), Some((true, "Fresh")));
-        assert_eq!(judge("2026-12-22T10:00:00Z"), Some((false, "TooOld")));
-        let judge = |now| condition_at(weekdays, Some("1d12h"), now);
-        assert_eq!(judge("2026-12-19T20:00:00Z"), Some((true, "Fresh")));
-        assert_eq!(judge("2026-12-19T21:00:00Z"), Some((false, "TooOld")));
+        let check = |now| condition_at(weekdays, None, now);
+        assert_eq!(check("2026-12-22T09:59:59Z"), Some((true, "Fresh")));
+        assert_eq!(check("2026-12-22T10:00:00Z"), Some((false, "TooOld")));
+        let check = |now| condition_at(weekdays, Some("1d12h"), now);
+        assert_eq!(check("2026-12-19T20:00:00Z"), Some((true, "Fresh")));
+        assert_eq!(check("2026-12-19T21:00:00Z"), Some((false, "TooOld")));
         assert_eq!(condition_at(None, None, "2027-12-19T21:00:00Z"), None);
         let six = condition_at(Some("0 0 9 * * *"), None, "2026-12-18T10:00:00Z");
         assert_eq!(six, Some((false, "InvalidSchedule")));

@@ -38,10 +38,7 @@ mod tests {
 
     fn backups(schedule: &str, scheduled: Option<&str>) -> BackupsView {
         BackupsView {
-            options: BackupOptions {
-                schedule: Some(schedule.to_owned()),
-                ..BackupOptions::default()
-            },
+            options: BackupOptions { schedule: Some(schedule.to_owned()), ..Default::default() },
             since: Some(at("2026-12-20T05:10:00Z")),
             scheduled: scheduled.map(at),
             ..BackupsView::default()
@@ -58,9 +55,9 @@ mod tests {
         assert_eq!(due_at(every_six, None, "2026-12-20T05:59:59Z"), None);
         let first = due_at(every_six, None, "2026-12-20T06:00:00Z");
         assert_eq!(first.as_deref(), Some("demo-20261220-0600"));
-        let begun = Some("2026-12-20T06:00:00Z");
-        assert_eq!(due_at(every_six, begun, "2026-12-20T11:59:00Z"), None);
-        let late = due_at(every_six, begun, "2026-12-24T13:00:00Z");
+        let previous = Some("2026-12-20T06:00:00Z");
+        assert_eq!(due_at(every_six, previous, "2026-12-20T11:59:00Z"), None);
+        let late = due_at(every_six, previous, "2026-12-24T13:00:00Z");
         assert_eq!(late.as_deref(), Some("demo-20261224-1200"));
     }
 

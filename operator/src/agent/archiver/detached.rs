@@ -36,36 +36,36 @@ impl DetachedLog {
     /// unless the previous run has done so.
     pub(super) async fn resume(
         origin: PositionOrigin,
-        record: &mut LogWriter,
+        writer: &mut LogWriter,
     ) -> Result<Option<Self>, ArchiverError> {
         let PositionOrigin::Detached { from, is_requested } = origin else { return Ok(None) };
         let detached = Self { from, since: Instant::now() };
         if !is_requested {
-            return Err(detached.request_backup(record).await);
+            return Err(detached.request_backup(writer).await);
         }
         info!(from, "the change log cannot be restored until the next full backup is complete");
         Ok(Some(detached))
     }
 
-    /// Whether the store has the awaited full backup. Fails periodically in order to repeat the request. `record` must
+    /// Whether the store has the awaited full backup. Fails periodically in order to repeat the request. `writer` must
     /// have no buffered writes.
     pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,
         folder: &Path,
-        record: &mut LogWriter,
+        writer: &mut LogWriter,
     ) -> Result<bool, ArchiverError> {
-        if newest_backup_revision(store, folder, record.history()).await? >= Some(self.from) {
+        if newest_backup_revision(store, folder, writer.history()).await? >= Some(self.from) {
             return Ok(true);
         }
         if self.since.elapsed() >= BACKUP_REQUEST_INTERVAL {
-            return Err(self.request_backup(record).await);
+            return Err(self.request_backup(writer).await);
         }
         Ok(false)
     }
 
-    async fn request_backup(self, record: &mut LogWriter) -> ArchiverError {
+    async fn request_backup(self, writer: &mut LogWriter) -> ArchiverError {
         let why = format!("the change log has a gap before revision {}", self.from + 1);
-        record.upload_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
+        writer.upload_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

@@ -18,22 +18,17 @@ pub(super) const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// An error that makes the log archiver exit.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
-    /// The backup store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] CatalogError),
-    /// The `age` recipients are invalid.
     #[error(transparent)]
     Recipients(#[from] InvalidRecipients),
-    /// The TLS certificates for etcd are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The change log cannot continue without a new full backup.
     #[error("a full backup is needed: {0}")]
     NoBackup(String),
-    /// The newest change log file is unreadable.
     #[error("a full backup is needed: failed to read the last change log file {0}")]
     Damaged(String, #[source] LogReadError),
     /// The cluster is not the one that wrote the log, or was reset to an earlier state.
@@ -47,14 +42,12 @@ pub enum ArchiverError {
     Lost {
         /// The store has every write that was acknowledged before this time.
         until: Timestamp,
-        /// The last connection error.
         #[source]
         why: ConnectionError,
     },
     /// No member has responded since the archiver started.
     #[error("failed to reach the cluster")]
     Unreached(#[source] ConnectionError),
-    /// The upload of a log file failed.
     #[error("writes since {until:.0} are not backed up: failed to store {file}")]
     NotStored {
         /// The store has every write that was acknowledged before this time.
@@ -66,7 +59,6 @@ pub enum ArchiverError {
     /// The HTTP server for `/readyz` and `/metrics` cannot bind its address.
     #[error("failed to listen on {0}")]
     Listen(SocketAddr, #[source] io::Error),
-    /// Compressing or encrypting a log file failed.
     #[error("failed to compress or encrypt the change log")]
     Packing(#[from] io::Error),
 }
@@ -86,22 +78,17 @@ impl ArchiverError {
 /// An error that ends one connection to a member. Reconnecting may help.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
-    /// The connection could not be established or was interrupted.
     #[error("the connection to the member was lost")]
     Connection(#[from] etcd_client::Error),
     /// The member has no leader, or rejected the request.
     #[error("the member cannot serve a linearizable read")]
     Behind(#[from] CallFailed),
-    /// The member closed the watch stream.
     #[error("the member closed the watch")]
     Ended,
-    /// The member canceled the watch, for the given reason.
     #[error("the member canceled the watch: {0}")]
     Refused(String),
-    /// The watch's start revision is compacted. Holds the compaction revision.
     #[error("etcd has compacted its history up to revision {0}")]
     Compacted(i64),
-    /// The watch did not deliver a committed revision in time.
     #[error("the member's watch did not deliver revision {0} within {WATCH_DELIVERY_TIMEOUT:?}")]
     Silent(i64),
 }
@@ -114,32 +101,32 @@ impl ConnectionError {
     }
 }
 
-/// An error that ends either the current connection (`Here`) or the whole archiver (`All`).
+/// An error that ends either the current connection or the whole archiver.
 pub(super) enum SessionError {
-    Here(ConnectionError),
-    All(ArchiverError),
+    Connection(ConnectionError),
+    Fatal(ArchiverError),
 }
 
 impl From<ConnectionError> for SessionError {
     fn from(lost: ConnectionError) -> Self {
-        Self::Here(lost)
+        Self::Connection(lost)
     }
 }
 
 impl From<CallFailed> for SessionError {
     fn from(failed: CallFailed) -> Self {
-        Self::Here(failed.into())
+        Self::Connection(failed.into())
     }
 }
 
 impl From<ArchiverError> for SessionError {
     fn from(failed: ArchiverError) -> Self {
-        Self::All(failed)
+        Self::Fatal(failed)
     }
 }
 
 impl From<io::Error> for SessionError {
     fn from(error: io::Error) -> Self {
-        Self::All(error.into())
+        Self::Fatal(error.into())
     }
 }

@@ -21,31 +21,27 @@ pub(super) struct ArchiverHealth(Arc<Mutex<ArchiveProgress>>);
 
 struct ArchiveProgress {
     /// The archiver is ready for this long after the store was last up to date.
-    patience: Duration,
+    timeout: Duration,
     /// The last time the store was up to date, or the archiver's start time.
     at: Instant,
     /// Whether the store has been up to date at least once.
-    is_any: bool,
+    has_saved: bool,
     revision: i64,
     bytes: u64,
 }
 
 impl ArchiverHealth {
     pub(super) fn new(interval: Duration) -> Self {
-        let patience = (interval * 3).max(MIN_READINESS_TIMEOUT);
-        Self(Arc::new(Mutex::new(ArchiveProgress {
-            patience,
-            at: Instant::now(),
-            is_any: false,
-            revision: 0,
-            bytes: 0,
-        })))
+        let timeout = (interval * 3).max(MIN_READINESS_TIMEOUT);
+        let at = Instant::now();
+        let progress = ArchiveProgress { timeout, at, has_saved: false, revision: 0, bytes: 0 };
+        Self(Arc::new(Mutex::new(progress)))
     }
 
     /// Records that every write up to `revision` is stored. `bytes` is the total uploaded so far.
     pub(super) fn record_progress(&self, revision: i64, bytes: u64) {
         let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *saved = ArchiveProgress { at: Instant::now(), is_any: true, revision, bytes, ..*saved };
+        *saved = ArchiveProgress { at: Instant::now(), has_saved: true, revision, bytes, ..*saved };
     }
 
     /// Sets the revision that the store can restore, without counting that as progress.
@@ -57,7 +53,7 @@ impl ArchiverHealth {
         let saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unsaved = saved.at.elapsed();
         match path {
-            "/readyz" if saved.is_any && unsaved <= saved.patience => {
+            "/readyz" if saved.has_saved && unsaved <= saved.timeout => {
                 (StatusCode::OK, "following\n".to_owned())
             }
             "/readyz" => (
@@ -76,10 +72,7 @@ impl ArchiverHealth {
                     .map(|(name, kind, value)| format!("# TYPE {name} {kind}\n{name} {value}\n"));
                 (StatusCode::OK, lines.concat())
             }
-            _ => (
-                StatusCode::NOT_FOUND,
-                "not found; available paths: /readyz, /metrics\n".to_owned(),
-            ),
+            _ => (StatusCode::NOT_FOUND, "not found; available paths: /readyz, /metrics\n".into()),
         }
     }
 }
@@ -90,14 +83,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn ready_until_three_intervals_are_missed() {
-        let told = ArchiverHealth::new(Duration::from_secs(10));
-        let is_ready = || told.handle_request("/readyz").0 == StatusCode::OK;
+        let health = ArchiverHealth::new(Duration::from_secs(10));
+        let is_ready = || health.handle_request("/readyz").0 == StatusCode::OK;
         assert!(!is_ready());
-        told.record_progress(812, 5000);
+        health.record_progress(812, 5000);
         assert!(is_ready());
         tokio::time::advance(Duration::from_secs(30)).await;
         assert!(is_ready());
-        let metrics = told.handle_request("/metrics").1;
+        let metrics = health.handle_request("/metrics").1;
         for line in ["etcd_backup_unsaved_seconds 30\n", "etcd_backup_saved_revision 812\n"] {
             assert!(metrics.contains(line), "{metrics}");
         }

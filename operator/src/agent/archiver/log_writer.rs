@@ -28,8 +28,7 @@ use crate::{
 /// The maximum number of concurrent lease TTL lookups, and of cached TTLs.
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
-/// The TTL in seconds to record for a lease that expired before the lookup, so that its keys expire soon after a
-/// restore.
+/// The TTL to record for a lease that expired before the lookup, so that its keys expire soon after a restore.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 
 pub(super) struct LogWriter {
@@ -39,7 +38,7 @@ pub(super) struct LogWriter {
     clock: Arc<dyn Clock>,
     file: LogFileBuilder,
     /// The time at which the current file was started.
-    begun: Instant,
+    started: Instant,
     /// Every write that was acknowledged before this time has been received.
     until: Timestamp,
     /// Every write that was acknowledged before this time is in the store.
@@ -47,7 +46,7 @@ pub(super) struct LogWriter {
     /// The writes of the last revision. Empty if they are unknown.
     writes: RevisionWrites,
     /// The fingerprint of the last revision, used instead of `writes` if that revision is in an encrypted file.
-    outline: Option<RevisionFingerprint>,
+    fingerprint: Option<RevisionFingerprint>,
     recipients: Option<Recipients>,
     /// The total number of bytes uploaded.
     bytes: u64,
@@ -66,25 +65,22 @@ impl LogWriter {
         recipients: Option<Recipients>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, ArchiverError> {
-        let ResumePosition { last, until, writes, outline, made_by: base, .. } = position;
-        let file = LogFileBuilder::starting_after(last, clock.now())?;
-        let (begun, leases) = (Instant::now(), BTreeMap::new());
-        let (stored, bytes) = (until, 0);
+        let ResumePosition { last, until, .. } = position;
         Ok(Self {
+            file: LogFileBuilder::starting_after(last, clock.now())?,
             store,
             folder,
             history,
             clock,
-            file,
-            begun,
+            started: Instant::now(),
             until,
-            stored,
-            writes,
-            outline,
+            stored: until,
+            writes: position.writes,
+            fingerprint: position.fingerprint,
             recipients,
-            bytes,
-            leases,
-            base,
+            bytes: 0,
+            leases: BTreeMap::new(),
+            base: position.made_by,
         })
     }
 
@@ -106,9 +102,8 @@ impl LogWriter {
         self.file.is_empty()
     }
 
-    /// Returns the time since the last upload.
     pub(super) fn time_since_upload(&self) -> Duration {
-        self.begun.elapsed()
+        self.started.elapsed()
     }
 
     pub(super) fn history(&self) -> HistoryId {
@@ -131,9 +126,8 @@ impl LogWriter {
     ) -> Result<(), ArchiverError> {
         let (last, known) = (self.last_revision(), self.history);
         if history != known {
-            return Err(ArchiverError::OtherHistory(format!(
-                "its history ID has changed to {history}"
-            )));
+            let what = format!("its history ID has changed to {history}");
+            return Err(ArchiverError::OtherHistory(what));
         }
         if revision < last {
             return Err(ArchiverError::OtherHistory(format!(
@@ -145,10 +139,10 @@ impl LogWriter {
 
     /// Checks that etcd `version` can read the full backup that the log builds on. After a downgrade it may not.
     pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
-        let (Some(made), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
+        let (Some(base), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
             return Ok(());
         };
-        let readable = reader.check_can_restore(made);
+        let readable = reader.check_can_restore(base);
         readable.map_err(|why| ArchiverError::NoBackup(format!("the latest backup {why}")))
     }
 
@@ -157,13 +151,11 @@ impl LogWriter {
     pub(super) async fn append_revisions(
         &mut self,
         member: &MemberClient,
-        heard: Vec<RevisionWrites>,
+        revisions: Vec<RevisionWrites>,
     ) -> Result<(), SessionError> {
-        self.record_lease_ttls(member, &heard).await?;
-        for writes in heard {
-            let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else {
-                continue;
-            };
+        self.record_lease_ttls(member, &revisions).await?;
+        for writes in revisions {
+            let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
             if revision == last && !self.matches_last_revision(&writes) {
                 let what = format!("the writes of revision {last} differ from those in the log");
@@ -177,7 +169,7 @@ impl LogWriter {
                 return Err(ArchiverError::NoBackup(what).into());
             }
             self.writes.clone_from(&writes);
-            self.outline = None;
+            self.fingerprint = None;
             self.file.append_revision(writes, self.clock.now())?;
             if self.file.is_full() {
                 self.upload_file().await?;
@@ -188,35 +180,33 @@ impl LogWriter {
 
     /// Whether `writes` match the last archived revision. Compaction may have left only some of them.
     fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
-        if let Some(outline) = self.outline {
-            return outline == RevisionFingerprint::from_writes(writes);
+        if let Some(fingerprint) = self.fingerprint {
+            return fingerprint == RevisionFingerprint::from_writes(writes);
         }
         let known: BTreeMap<_, _> = self.writes.iter().map(|it| (&it.kv.key, it)).collect();
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
 
-    /// Looks up the TTL of each new lease in `heard`, and records it before the first write that uses the lease.
+    /// Looks up the TTL of each new lease in `revisions`, and records it before the first write that uses the lease.
     async fn record_lease_ttls(
         &mut self,
         member: &MemberClient,
-        heard: &[RevisionWrites],
+        revisions: &[RevisionWrites],
     ) -> Result<(), SessionError> {
-        let named = heard.iter().flatten().map(|it| it.kv.lease).filter(|it| *it != 0);
+        let named = revisions.iter().flatten().map(|it| it.kv.lease).filter(|it| *it != 0);
         let mut new: Vec<i64> = named.filter(|it| !self.leases.contains_key(it)).collect();
         new.sort_unstable();
         new.dedup();
-        let ask = async |id| {
-            Ok::<_, CallFailed>((
-                id,
-                member.granted_lease_ttl(id).await?.unwrap_or(EXPIRED_LEASE_TTL_SECONDS),
-            ))
+        let look_up = async |id| {
+            let ttl = member.granted_lease_ttl(id).await?;
+            Ok::<_, CallFailed>((id, ttl.unwrap_or(EXPIRED_LEASE_TTL_SECONDS)))
         };
-        let told: Vec<_> =
-            stream::iter(new).map(ask).buffered(MAX_CONCURRENT_LEASE_LOOKUPS).try_collect().await?;
+        let lookups = stream::iter(new).map(look_up).buffered(MAX_CONCURRENT_LEASE_LOOKUPS);
+        let ttls: Vec<_> = lookups.try_collect().await?;
         if self.leases.len() > MAX_CACHED_LEASES {
             self.leases.clear();
         }
-        for (id, granted) in told {
+        for (id, granted) in ttls {
             self.file.append_lease(id, granted)?;
             self.leases.insert(id, granted);
         }
@@ -231,10 +221,8 @@ impl LogWriter {
         let mut file = span.file_path(&self.folder, self.history);
         if let Some(recipients) = &self.recipients {
             bytes = recipients.encrypt(&bytes)?;
-            file = self
-                .outline
-                .unwrap_or_else(|| RevisionFingerprint::from_writes(&self.writes))
-                .encrypted_path(&file);
+            let compute = || RevisionFingerprint::from_writes(&self.writes);
+            file = self.fingerprint.unwrap_or_else(compute).encrypted_path(&file);
         }
         let size = bytes.len();
         let stored = self.store.put(&file, bytes.into()).await;
@@ -244,7 +232,7 @@ impl LogWriter {
             why,
         })?;
         debug!(%file, size, "stored");
-        (self.stored, self.begun) = (self.until, Instant::now());
+        (self.stored, self.started) = (self.until, Instant::now());
         self.bytes += size as u64;
         // Each file records its own lease TTLs, because a lease ID may be reused.
         self.leases.clear();

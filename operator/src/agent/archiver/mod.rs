@@ -59,45 +59,43 @@ pub(super) async fn run_archiver(
     let recipients = Recipients::parse(&job.recipients)?;
     let folder = job.cluster.directory(job.store.prefix());
     let store = open_with_retry_timeout(&job.store, &folder, context, GIVE_UP_TIMEOUT).await?;
-    let (tls, told) =
-        (context.tls_client()?, ArchiverHealth::new(Duration::from_secs(job.interval)));
+    let tls = context.tls_client()?;
+    let health = ArchiverHealth::new(Duration::from_secs(job.interval));
     if let Some(address) = job.http_address {
-        let told = told.clone();
-        let served =
-            (context.serve)(address, Arc::new(move |path| told.handle_request(path))).await;
-        served.map_err(|error| ArchiverError::Listen(address, error))?;
+        let health = health.clone();
+        let served = (context.serve)(address, Arc::new(move |path| health.handle_request(path)));
+        served.await.map_err(|error| ArchiverError::Listen(address, error))?;
     }
-    let (record, confirmed, pruned, is_log_stuck) = (None, Instant::now(), None, false);
-    let mut follower = LogArchiver {
+    let mut archiver = LogArchiver {
         job,
         context,
         store,
         folder,
         tls,
         recipients,
-        record,
-        is_log_stuck,
+        writer: None,
+        is_log_stuck: false,
         starting_backup: None,
         detached: None,
         needs_fragments: false,
         failures: 0,
-        confirmed,
-        pruned,
-        told,
+        confirmed: Instant::now(),
+        pruned: None,
+        health,
     };
     loop {
-        let lost = match follower.archive_from_member().await {
+        let lost = match archiver.archive_from_member().await {
             Ok(()) => return Ok(()),
-            Err(SessionError::All(failed)) => return Err(failed),
-            Err(SessionError::Here(lost)) => lost,
+            Err(SessionError::Fatal(failed)) => return Err(failed),
+            Err(SessionError::Connection(lost)) => lost,
         };
-        follower.needs_fragments |= lost.is_too_large();
-        follower.flush_pending_writes().await?;
-        follower.report_restorable();
+        archiver.needs_fragments |= lost.is_too_large();
+        archiver.flush_pending_writes().await?;
+        archiver.report_restorable();
         // The linearizable read happens only once per interval.
-        if follower.confirmed.elapsed() > GIVE_UP_TIMEOUT + Duration::from_secs(job.interval) {
-            return Err(match follower.record {
-                Some(record) => ArchiverError::Lost { until: record.stored_until(), why: lost },
+        if archiver.confirmed.elapsed() > GIVE_UP_TIMEOUT + Duration::from_secs(job.interval) {
+            return Err(match archiver.writer {
+                Some(writer) => ArchiverError::Lost { until: writer.stored_until(), why: lost },
                 None => ArchiverError::Unreached(lost),
             });
         }
@@ -118,7 +116,7 @@ struct LogArchiver<'a> {
     tls: Option<TlsClient>,
     recipients: Option<Recipients>,
     /// The log writer. `None` until the first member responds.
-    record: Option<LogWriter>,
+    writer: Option<LogWriter>,
     /// Whether etcd cannot send the revisions that follow the end of the log.
     is_log_stuck: bool,
     /// The revision of the full backup that the log writer started from, if it did not continue the log.
@@ -134,7 +132,7 @@ struct LogArchiver<'a> {
     /// The last time expired log files were pruned.
     pruned: Option<Instant>,
     /// The state behind `/readyz` and `/metrics`.
-    told: ArchiverHealth,
+    health: ArchiverHealth,
 }
 
 impl LogArchiver<'_> {
@@ -145,36 +143,36 @@ impl LogArchiver<'_> {
         let revision = member.revision().await?;
         let report = member.member_report().await?;
         let history = HistoryId { cluster: report.cluster_id, recoveries: self.job.recoveries };
-        let mut record = match self.record.take() {
-            Some(record) => record,
+        let mut writer = match self.writer.take() {
+            Some(writer) => writer,
             None => self.resume_from_store(&member, history, revision).await?,
         };
-        let listened = async {
-            record.check_same_cluster(history, revision)?;
-            record.check_backup_readable_by(&report.version)?;
+        let result = async {
+            writer.check_same_cluster(history, revision)?;
+            writer.check_backup_readable_by(&report.version)?;
             // Start at the last archived revision, to verify that the cluster has the same writes for it.
-            let from = record.last_revision().max(1);
+            let from = writer.last_revision().max(1);
             let mut watch = RevisionWatch::open(&client, from, self.needs_fragments).await?;
-            while !self.archive_one_interval(&member, &mut watch, &mut record).await? {}
+            while !self.archive_one_interval(&member, &mut watch, &mut writer).await? {}
             Ok(())
         };
-        let listened = listened.await;
-        let last = record.last_revision();
-        let obstacle = match &listened {
-            Err(SessionError::Here(ConnectionError::Compacted(to))) => {
+        let result = result.await;
+        let last = writer.last_revision();
+        let obstacle = match &result {
+            Err(SessionError::Connection(ConnectionError::Compacted(to))) => {
                 Some(format!("etcd has compacted its history up to revision {to}"))
             }
-            Err(SessionError::Here(ConnectionError::Silent(_))) if self.needs_fragments => {
+            Err(SessionError::Connection(ConnectionError::Silent(_))) if self.needs_fragments => {
                 Some("the next revision is too large for etcd to send in time".to_owned())
             }
             _ => None,
         };
         if obstacle.is_some() && !std::mem::replace(&mut self.is_log_stuck, true) {
             // Retry from the store: a later full backup may provide a new starting point.
-            return listened;
+            return result;
         }
-        self.record = Some(record);
-        let Some(obstacle) = obstacle else { return listened };
+        self.writer = Some(writer);
+        let Some(obstacle) = obstacle else { return result };
         if self.starting_backup == Some(last) {
             // The next backup is likely to be outrun in the same way.
             self.start_detached_log(&member, history).await?;
@@ -185,10 +183,10 @@ impl LogArchiver<'_> {
 
     /// Uploads the buffered writes after a connection failure. If all members are lost, they may be the only copy.
     async fn flush_pending_writes(&mut self) -> Result<(), ArchiverError> {
-        let Some(record) = self.record.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
-        record.upload_file().await?;
+        let Some(writer) = self.writer.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
+        writer.upload_file().await?;
         if self.detached.is_none() {
-            self.told.set_restorable_revision(record.last_revision());
+            self.health.set_restorable_revision(writer.last_revision());
         }
         Ok(())
     }
@@ -198,22 +196,18 @@ impl LogArchiver<'_> {
     fn report_restorable(&mut self) {
         self.failures += 1;
         if self.failures == OUTAGE_FAILURE_THRESHOLD {
-            let (store, job, told) = (Arc::clone(&self.store), self.job.clone(), self.told.clone());
+            let (store, job, health) =
+                (Arc::clone(&self.store), self.job.clone(), self.health.clone());
             tokio::spawn(async move {
-                restorable_revision(&store, &job)
-                    .await
-                    .inspect(|revision| told.set_restorable_revision(*revision))
+                let revision = restorable_revision(&store, &job).await;
+                revision.inspect(|revision| health.set_restorable_revision(*revision))
             });
         }
     }
 
     async fn dial(&self) -> Result<Client, ConnectionError> {
         let FollowJob { member, port, .. } = self.job;
-        let dialled = match &self.tls {
-            None => self.context.etcd.dial(member, *port).await,
-            Some(tls) => self.context.etcd.dial_tls(member, *port, tls).await,
-        };
-        Ok(dialled?)
+        Ok(self.context.dial(member, *port, self.tls.as_ref()).await?)
     }
 
     /// Creates a log writer that resumes from the last revision in the store.
@@ -237,11 +231,11 @@ impl LogArchiver<'_> {
                  {revision}"
             ));
         }
-        let mut record = self.new_log_writer(history, position)?;
+        let mut writer = self.new_log_writer(history, position)?;
         self.starting_backup = (origin == PositionOrigin::Backup).then_some(last);
-        self.detached = DetachedLog::resume(origin, &mut record).await?;
+        self.detached = DetachedLog::resume(origin, &mut writer).await?;
         info!(%history, last, revision, "following");
-        Ok(record)
+        Ok(writer)
     }
 
     /// Starts a log at the cluster's current revision, which the next run continues while the full backup is made.
@@ -270,51 +264,49 @@ impl LogArchiver<'_> {
         &mut self,
         member: &MemberClient,
         watch: &mut RevisionWatch,
-        record: &mut LogWriter,
+        writer: &mut LogWriter,
     ) -> Result<bool, SessionError> {
         let due = Instant::now() + Duration::from_secs(self.job.interval);
         let mut is_last = false;
         while !is_last && Instant::now() < due {
             tokio::select! {
                 () = self.context.stop.clone() => is_last = true,
-                heard = timeout_at(due, watch.next_revisions()) => if let Ok(heard) = heard {
-                    record.append_revisions(member, heard?).await?;
+                received = timeout_at(due, watch.next_revisions()) => if let Ok(received) = received {
+                    writer.append_revisions(member, received?).await?;
                 },
             }
         }
         // A partitioned member's watch looks idle, but the member fails this linearizable read.
         let now = self.context.clock.now();
         let revision = member.revision().await?;
-        while record.last_revision() < revision {
-            let heard = timeout(WATCH_DELIVERY_TIMEOUT, watch.next_revisions()).await;
-            record
-                .append_revisions(member, heard.map_err(|_| ConnectionError::Silent(revision))??)
-                .await?;
+        while writer.last_revision() < revision {
+            let received = timeout(WATCH_DELIVERY_TIMEOUT, watch.next_revisions()).await;
+            let received = received.map_err(|_| ConnectionError::Silent(revision))??;
+            writer.append_revisions(member, received).await?;
         }
-        record.confirm_received_until(now);
+        writer.confirm_received_until(now);
         (self.confirmed, self.failures, self.needs_fragments) = (Instant::now(), 0, false);
         if !is_last && self.pruned.is_none_or(|it| it.elapsed() >= PRUNE_INTERVAL) {
             let is_first = self.pruned.replace(Instant::now()).is_none();
             let (store, job) = (Arc::clone(&self.store), self.job.clone());
-            let history = record.history();
+            let history = writer.history();
             let mut prune =
                 tokio::spawn(async move { retention::prune_log(&store, &job, history, now).await });
-            // Uploads do not wait for pruning, except at startup, when the volume may be full and only pruning can free
-            // it.
+            // Uploads wait for pruning only at startup, when the volume may be full.
             if is_first {
                 let _ = timeout(INITIAL_PRUNE_TIMEOUT, &mut prune).await;
             }
         }
-        if !record.is_empty() || record.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
-            record.upload_file().await?;
+        if !writer.is_empty() || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
+            writer.upload_file().await?;
         }
         if let Some(detached) = self.detached.filter(|_| !is_last)
-            && detached.has_base_backup(&self.store, &self.folder, record).await?
+            && detached.has_base_backup(&self.store, &self.folder, writer).await?
         {
             self.detached = None;
         }
         if self.detached.is_none() {
-            self.told.record_progress(record.last_revision(), record.uploaded_bytes());
+            self.health.record_progress(writer.last_revision(), writer.uploaded_bytes());
         }
         Ok(is_last)
     }

@@ -10,7 +10,7 @@ use object_store::{ObjectStore, path::Path};
 use super::{ArchiverError, watch::RevisionWrites};
 use crate::agent::{
     FollowJob,
-    catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
+    catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
     log::{HistoryId, LogEntry, LogSpan, RevisionFingerprint, read_entries},
     manifest::MANIFEST_SUFFIX,
     packing::read_chunks,
@@ -19,14 +19,13 @@ use crate::agent::{
 /// The last revision in the store, from which the log archiver resumes.
 #[derive(Clone, Debug)]
 pub(super) struct ResumePosition {
-    /// The revision number.
     pub(super) last: i64,
     /// The store has every write that was acknowledged before this time.
     pub(super) until: Timestamp,
     /// The writes of revision `last`. Empty if they are unknown.
     pub(super) writes: RevisionWrites,
     /// The fingerprint of revision `last`, if its log file is encrypted.
-    pub(super) outline: Option<RevisionFingerprint>,
+    pub(super) fingerprint: Option<RevisionFingerprint>,
     /// The etcd version that took the newest full backup, on which point-in-time recovery builds.
     pub(super) made_by: Option<String>,
     pub(super) origin: PositionOrigin,
@@ -50,19 +49,19 @@ pub(super) enum PositionOrigin {
 impl ResumePosition {
     /// A position whose writes are not known.
     pub(super) fn new(last: i64, until: Timestamp, origin: PositionOrigin) -> Self {
-        Self { last, until, writes: RevisionWrites::new(), outline: None, made_by: None, origin }
+        Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
     }
 }
 
 /// Returns the position to resume from, or `None` if the store has neither a full backup nor a log of `history`.
 ///
-/// Prefers the end of the log to a later full backup if `may_follow` accepts its revision: without a gap, no restore
+/// Prefers the end of the log to a later full backup if `can_continue` accepts its revision: without a gap, no restore
 /// target depends on keeping that backup.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
     history: HistoryId,
-    may_follow: impl Fn(i64) -> bool,
+    can_continue: impl Fn(i64) -> bool,
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
@@ -73,9 +72,7 @@ pub(super) async fn find_resume_position(
         .collect();
     spans.sort_by_key(|(span, _)| (span.last, span.until, span.first));
     let backup = newest_backup(store, &files, history).await?;
-    let Some((span, _)) = spans.last() else {
-        return Ok(backup);
-    };
+    let Some((span, _)) = spans.last() else { return Ok(backup) };
     let (last, until) = (span.last, span.until);
     let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
     let from = last_gap_end(spans.iter().map(|(span, _)| *span).collect());
@@ -84,18 +81,20 @@ pub(super) async fn find_resume_position(
         false => PositionOrigin::Detached { from, is_requested: span.first > last },
     };
     let later_backup = backup.filter(|it| it.last >= last);
-    if later_backup.is_some() && !may_follow(last) {
+    if later_backup.is_some() && !can_continue(last) {
         return Ok(later_backup);
     }
     // The newest file may be empty, so find the one that contains revision `last`.
     let written = spans.iter().rev().find(|(span, _)| span.last == last && span.first <= last);
-    let outline = written.and_then(|(_, file)| RevisionFingerprint::from_path(file));
-    let writes = match written.filter(|_| outline.is_none()) {
+    let fingerprint = written.and_then(|(_, file)| RevisionFingerprint::from_path(file));
+    let writes = match written.filter(|_| fingerprint.is_none()) {
         Some((_, file)) => read_revision_writes(store, file, last).await,
         None => Ok(RevisionWrites::new()),
     };
     match writes {
-        Ok(writes) => Ok(Some(ResumePosition { last, until, writes, outline, made_by, origin })),
+        Ok(writes) => {
+            Ok(Some(ResumePosition { last, until, writes, fingerprint, made_by, origin }))
+        }
         Err(damaged) => later_backup.map(Some).ok_or(damaged),
     }
 }
@@ -136,11 +135,8 @@ async fn newest_backup(
     // File names start with the timestamp, so this sorts the newest first.
     manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
     for file in manifests {
-        let Some(StoredBackup { manifest: backup, .. }) =
-            read_manifest_if_valid(store, file).await?
-        else {
-            continue;
-        };
+        let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
+        let backup = stored.manifest;
         if backup.history == Some(history.to_string()) {
             let position =
                 ResumePosition::new(backup.revision, backup.time, PositionOrigin::Backup);
@@ -169,38 +165,24 @@ async fn read_revision_writes(
 
 #[cfg(test)]
 mod tests {
-    use clap::{Args, FromArgMatches};
-    use object_store::{ObjectStoreExt, memory::InMemory};
-    use serde_json::json;
-
     use super::*;
+    use crate::agent::fixtures::{HISTORY, cluster_dir, manifest, memory_store, parse_job, put};
 
     /// The position in a store with one backup and these log files, none of which can be read.
     async fn position_in_store(
         backup: i64,
         log: &[(i64, i64)],
     ) -> Result<(i64, PositionOrigin), ArchiverError> {
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        let (folder, history) =
-            (Path::from("shop/demo/u"), HistoryId { cluster: 7, recoveries: 0 });
-        let until = Timestamp::UNIX_EPOCH;
-        let manifest = json!({
-            "format": 1, "name": "b", "cluster": "shop/demo/u", "time": until, "hash": 1,
-            "revision": backup, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
-            "etcdVersion": "3.6.0", "history": history.to_string(),
-        });
-        let file = folder.clone().join("19700101T000000Z-1-b.json");
-        store.put(&file, manifest.to_string().into()).await.expect("room");
+        let (store, until) = (memory_store(), Timestamp::UNIX_EPOCH);
+        let file = cluster_dir().join("19700101T000000Z-1-b.json");
+        put(&store, &file, manifest("b", until, backup, HISTORY)).await;
         for &(first, last) in log {
-            let file = LogSpan { first, last, until }.file_path(&folder, history);
-            store.put(&file, "x".into()).await.expect("room");
+            let span = LogSpan { first, last, until };
+            put(&store, &span.file_path(&cluster_dir(), HISTORY), "x").await;
         }
-        let words = ["follow", "--member", "m", "--cluster", "shop/demo/u"];
-        let words = words.into_iter().chain(["--store", r#"{"volume": {"claimName": "c"}}"#]);
-        let command = FollowJob::augment_args(clap::Command::new("follow"));
-        let job = FollowJob::from_arg_matches(&command.get_matches_from(words)).expect("a job");
+        let job: FollowJob = parse_job("");
         let found =
-            find_resume_position(&store, &job, history, |_| true).await?.expect("a position");
+            find_resume_position(&store, &job, HISTORY, |_| true).await?.expect("a position");
         Ok((found.last, found.origin))
     }
 
@@ -214,12 +196,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_later_backup_replaces_an_unreadable_end_of_the_log() {
-        assert!(
-            position_in_store(10, &[(11, 20)]).await.expect_err("unreadable").needs_full_backup()
-        );
-        assert_eq!(
-            position_in_store(25, &[(11, 20)]).await.expect("found"),
-            (25, PositionOrigin::Backup)
-        );
+        let log = [(11, 20)];
+        assert!(position_in_store(10, &log).await.expect_err("unreadable").needs_full_backup());
+        assert_eq!(position_in_store(25, &log).await.expect("found"), (25, PositionOrigin::Backup));
     }
 }

@@ -13,17 +13,16 @@ use crate::database::{KeyValue, WriteEvent};
 /// The largest unfragmented response that the agent holds in memory: a delete of about a million keys.
 const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
 
-/// The maximum size of a response fragment. etcd's fragments are slightly larger than its request limit, which is 1.5
-/// MiB by default.
+/// etcd's response fragments are slightly larger than its request limit, which is 1.5 MiB by default.
 const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
 /// All writes of one revision, in order.
 pub(super) type RevisionWrites = Vec<WriteEvent>;
 
 pub(super) struct RevisionWatch {
-    answers: WatchStream,
+    responses: WatchStream,
     /// The writes received so far of a revision that may continue in the next fragment.
-    begun: RevisionWrites,
+    partial: RevisionWrites,
 }
 
 impl RevisionWatch {
@@ -40,29 +39,27 @@ impl RevisionWatch {
         let mut client = client.watch_client().max_decoding_message_size(largest);
         let options = WatchOptions::new().with_all_keys().with_start_revision(from);
         let options = if in_fragments { options.with_fragment() } else { options };
-        let answers = client.watch("", Some(options)).await?;
-        Ok(Self { answers, begun: Vec::new() })
+        let responses = client.watch("", Some(options)).await?;
+        Ok(Self { responses, partial: Vec::new() })
     }
 
     /// Waits for the next watch response and returns the revisions that it completes. Cancel safe.
     pub(super) async fn next_revisions(&mut self) -> Result<Vec<RevisionWrites>, ConnectionError> {
-        let answer = self.answers.message().await?.ok_or(ConnectionError::Ended)?.0;
-        if answer.compact_revision > 0 {
-            return Err(ConnectionError::Compacted(answer.compact_revision));
+        let response = self.responses.message().await?.ok_or(ConnectionError::Ended)?.0;
+        if response.compact_revision > 0 {
+            return Err(ConnectionError::Compacted(response.compact_revision));
         }
-        if answer.canceled {
-            return Err(ConnectionError::Refused(answer.cancel_reason));
+        if response.canceled {
+            return Err(ConnectionError::Refused(response.cancel_reason));
         }
-        Ok(self.collect_complete_revisions(answer))
+        Ok(self.collect_complete_revisions(response))
     }
 
-    fn collect_complete_revisions(&mut self, answer: PbWatchResponse) -> Vec<RevisionWrites> {
-        let mut whole = Vec::new();
-        for event in answer.events {
+    fn collect_complete_revisions(&mut self, response: PbWatchResponse) -> Vec<RevisionWrites> {
+        let mut complete = Vec::new();
+        for event in response.events {
             let is_deletion = event.r#type != 0;
-            let Some(kv) = event.kv else {
-                continue;
-            };
+            let Some(kv) = event.kv else { continue };
             let kv = KeyValue {
                 key: kv.key.into(),
                 create_revision: kv.create_revision,
@@ -71,14 +68,14 @@ impl RevisionWatch {
                 value: kv.value.into(),
                 lease: kv.lease,
             };
-            if self.begun.last().is_some_and(|it| it.kv.mod_revision != kv.mod_revision) {
-                whole.push(mem::take(&mut self.begun));
+            if self.partial.last().is_some_and(|it| it.kv.mod_revision != kv.mod_revision) {
+                complete.push(mem::take(&mut self.partial));
             }
-            self.begun.push(WriteEvent { is_deletion, kv });
+            self.partial.push(WriteEvent { is_deletion, kv });
         }
-        if !answer.fragment && !self.begun.is_empty() {
-            whole.push(mem::take(&mut self.begun));
+        if !response.fragment && !self.partial.is_empty() {
+            complete.push(mem::take(&mut self.partial));
         }
-        whole
+        complete
     }
 }

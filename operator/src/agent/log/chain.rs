@@ -4,7 +4,6 @@ use object_store::path::Path;
 
 use super::LogSpan;
 
-/// The span and path of a change log file.
 pub(in super::super) type LogFileEntry = (LogSpan, Path);
 
 /// A sequence of log files without missing revisions.

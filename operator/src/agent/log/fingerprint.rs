@@ -1,8 +1,7 @@
 //! A fingerprint of the last revision in an encrypted log file, so that the archiver can recognize that revision
 //! without a decryption key. It is part of the file name: `FIRST-LAST-UNTIL-FINGERPRINT.jsonl.zst.age`.
 //!
-//! Invariants: key and value contents are never hashed. Otherwise, anyone who can list the store could test guesses
-//! against it.
+//! Invariants: key and value contents are never hashed, or anyone who can list the store could test guesses at them.
 
 use object_store::path::Path;
 use sha2::{Digest, Sha256};
@@ -15,8 +14,7 @@ use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::Wr
 pub(in super::super) struct RevisionFingerprint(u32);
 
 impl RevisionFingerprint {
-    /// Computes the fingerprint of `writes`. Ignores deletions, which etcd may not resend after compacting up to their
-    /// revision.
+    /// Ignores deletions, which etcd may not resend after compacting up to their revision.
     pub(in super::super) fn from_writes(writes: &[WriteEvent]) -> Self {
         let mut hash = Sha256::new();
         for WriteEvent { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
@@ -33,11 +31,8 @@ impl RevisionFingerprint {
 
     /// Returns the path of the encrypted form of the log file `plain`.
     pub(in super::super) fn encrypted_path(self, plain: &Path) -> Path {
-        replace_suffix(
-            plain,
-            LOG_FILE_SUFFIX,
-            &format!("-{:08x}{LOG_FILE_SUFFIX}{ENCRYPTED_SUFFIX}", self.0),
-        )
+        let suffix = format!("-{:08x}{LOG_FILE_SUFFIX}{ENCRYPTED_SUFFIX}", self.0);
+        replace_suffix(plain, LOG_FILE_SUFFIX, &suffix)
     }
 
     /// Parses the fingerprint from an encrypted log file's path. Returns `None` for any other file.
@@ -66,12 +61,12 @@ mod tests {
 
     #[test]
     fn fingerprint_depends_on_metadata_but_not_on_content() {
-        let outline = RevisionFingerprint::from_writes(&[put(1, "1234")]);
-        assert_ne!(outline, RevisionFingerprint::from_writes(&[put(2, "1234")]));
-        assert_ne!(outline, RevisionFingerprint::from_writes(&[put(1, "12345")]));
-        assert_eq!(outline, RevisionFingerprint::from_writes(&[put(1, "9876")]));
+        let original = RevisionFingerprint::from_writes(&[put(1, "1234")]);
+        assert_ne!(original, RevisionFingerprint::from_writes(&[put(2, "1234")]));
+        assert_ne!(original, RevisionFingerprint::from_writes(&[put(1, "12345")]));
+        assert_eq!(original, RevisionFingerprint::from_writes(&[put(1, "9876")]));
         let deletion = WriteEvent { is_deletion: true, ..put(0, "") };
-        assert_eq!(outline, RevisionFingerprint::from_writes(&[deletion, put(1, "1234")]));
+        assert_eq!(original, RevisionFingerprint::from_writes(&[deletion, put(1, "1234")]));
     }
 
     #[test]
@@ -79,13 +74,9 @@ mod tests {
         let plain = Path::from("u/log/c1-0/7-9-20261220T100300Z.jsonl.zst");
         let file = RevisionFingerprint(0xab).encrypted_path(&plain);
         assert_eq!(file.filename(), Some("7-9-20261220T100300Z-000000ab.jsonl.zst.age"));
-        assert_eq!(
-            LogSpan::parse_path(&file).expect("a span"),
-            LogSpan::parse_path(&plain).expect("a span")
-        );
-        assert_eq!(
-            (RevisionFingerprint::from_path(&file), RevisionFingerprint::from_path(&plain)),
-            (Some(RevisionFingerprint(0xab)), None)
-        );
+        let span = |file: &Path| LogSpan::parse_path(file).expect("a span");
+        assert_eq!(span(&file), span(&plain));
+        assert_eq!(RevisionFingerprint::from_path(&file), Some(RevisionFingerprint(0xab)));
+        assert_eq!(RevisionFingerprint::from_path(&plain), None);
     }
 }

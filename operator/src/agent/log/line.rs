@@ -14,7 +14,6 @@ use serde::{
 
 use crate::database::{KeyValue, WriteEvent};
 
-/// One entry of the change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) enum LogEntry {
     /// A key was written or deleted.
@@ -170,10 +169,8 @@ mod tests {
         assert_eq!(round_trip(&put), format!("{expected}\n"));
         let kv = KeyValue { key: "foo".into(), mod_revision: 4, ..KeyValue::default() };
         let deletion = LogEntry::Write(WriteEvent { is_deletion: true, kv });
-        assert_eq!(
-            round_trip(&deletion),
-            "{\"type\":1,\"kv\":{\"key\":\"Zm9v\",\"mod_revision\":4}}\n"
-        );
+        let expected = r#"{"type":1,"kv":{"key":"Zm9v","mod_revision":4}}"#;
+        assert_eq!(round_trip(&deletion), format!("{expected}\n"));
     }
 
     #[test]
@@ -183,9 +180,7 @@ mod tests {
         let time = LogEntry::Time("2026-12-20T10:03:00Z".parse().expect("a time"));
         assert_eq!(round_trip(&time), "{\"time\":\"2026-12-20T10:03:00Z\"}\n");
         assert_eq!(LogEntry::parse_json(br#"{"users": 3}"#).expect("JSON"), None);
-        assert!(
-            LogEntry::parse_json(b"{\"kv\": {\"key\": \"Zm9").is_err(),
-            "a truncated line must not parse"
-        );
+        let truncated = br#"{"kv": {"key": "Zm9"#;
+        assert!(LogEntry::parse_json(truncated).is_err(), "a truncated line must not parse");
     }
 }

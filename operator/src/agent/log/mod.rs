@@ -46,7 +46,6 @@ pub struct HistoryId {
     pub recoveries: u32,
 }
 
-/// The error for a string that is not a valid [`HistoryId`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid cluster history ID")]
 pub struct InvalidHistoryId(String);
@@ -73,7 +72,6 @@ impl FromStr for HistoryId {
 /// The revision range and end time of a log file, as encoded in its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LogSpan {
-    /// The first revision in the file.
     pub(super) first: i64,
     /// The last revision in the file, or `first - 1` if it has no writes.
     pub(super) last: i64,
@@ -99,11 +97,11 @@ impl LogSpan {
             return None;
         }
         let encrypted = || Some(RevisionFingerprint::split_file_name(name.as_ref())?.0);
-        let mut words = name.as_ref().strip_suffix(LOG_FILE_SUFFIX).or_else(encrypted)?.split('-');
-        let (first, last) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        let until = strtime::parse(FILE_TIME_FORMAT, words.next()?).ok()?.to_datetime().ok()?;
+        let mut fields = name.as_ref().strip_suffix(LOG_FILE_SUFFIX).or_else(encrypted)?.split('-');
+        let (first, last) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+        let until = strtime::parse(FILE_TIME_FORMAT, fields.next()?).ok()?.to_datetime().ok()?;
         let until = Offset::UTC.to_timestamp(until).ok()?;
-        (words.next().is_none() && first > 0 && last >= first - 1)
+        (fields.next().is_none() && first > 0 && last >= first - 1)
             .then_some((history, Self { first, last, until }))
     }
 }

@@ -19,10 +19,8 @@ pub enum LogReadError {
     /// Downloading, decrypting or decompressing the file failed.
     #[error(transparent)]
     Packed(#[from] UnpackError),
-    /// A line is not a valid log entry.
     #[error("the file contains an invalid log entry")]
     Line(#[source] serde_json::Error),
-    /// A line exceeds `MAX_LINE_BYTES`.
     #[error("the file contains a line longer than {MAX_LINE_BYTES} bytes")]
     Long,
 }
@@ -31,17 +29,15 @@ pub enum LogReadError {
 pub(in super::super) fn read_entries(
     file: ChunkStream,
 ) -> BoxStream<'static, Result<LogEntry, LogReadError>> {
-    let reading = decompress_stream(file).map_err(LogReadError::Packed).map(|pieces| {
-        stream::try_unfold(
-            EntryReader { pieces, text: Vec::new(), at: 0, seen: 0 },
-            EntryReader::next_entry,
-        )
+    let reading = decompress_stream(file).map_err(LogReadError::Packed).map(|chunks| {
+        let reader = EntryReader { chunks, text: Vec::new(), at: 0, seen: 0 };
+        stream::try_unfold(reader, EntryReader::next_entry)
     });
     stream::iter([reading]).try_flatten().boxed()
 }
 
 struct EntryReader {
-    pieces: ChunkStream,
+    chunks: ChunkStream,
     /// Decompressed bytes. The next line starts at index `at` and has no newline before index `seen`.
     text: Vec<u8>,
     at: usize,
@@ -75,8 +71,8 @@ impl EntryReader {
         if self.seen > MAX_LINE_BYTES {
             return Err(LogReadError::Long);
         }
-        let Some(piece) = self.pieces.try_next().await? else { return Ok(false) };
-        self.text.extend_from_slice(&piece);
+        let Some(chunk) = self.chunks.try_next().await? else { return Ok(false) };
+        self.text.extend_from_slice(&chunk);
         Ok(true)
     }
 }
@@ -119,10 +115,8 @@ mod tests {
         assert_eq!(read_all_entries(bytes.clone()).await.expect("a whole file"), expected);
         for length in [0, 1, bytes.len() / 2, bytes.len() - 1] {
             let cut = read_all_entries(bytes[..length].to_vec()).await;
-            assert!(
-                matches!(cut, Err(LogReadError::Packed(UnpackError::Cut))),
-                "{length}: {cut:?}"
-            );
+            let is_truncated = matches!(cut, Err(LogReadError::Packed(UnpackError::Cut)));
+            assert!(is_truncated, "{length}: {cut:?}");
         }
         let mut changed = bytes;
         let middle = changed.len() / 2;

@@ -16,7 +16,6 @@ use crate::{
     database::{Lease, ReplayEntry},
 };
 
-/// An error while replaying a change log file.
 #[derive(Debug, thiserror::Error)]
 pub(in super::super) enum ReplayError {
     #[error("failed to read change log file {0}")]
@@ -36,8 +35,8 @@ pub(in super::super) fn replay_log(
         let lines = read_entries(read_chunks(&store, &file)).map(ReplayInput::Line);
         stream::iter([ReplayInput::File(file)]).chain(lines)
     });
-    let mut place = ReplayCursor { file: Path::default(), last: after, writes: 0 };
-    let rows = steps.map(move |step| place.advance(step));
+    let mut cursor = ReplayCursor { file: Path::default(), last: after, writes: 0 };
+    let rows = steps.map(move |step| cursor.advance(step));
     rows.try_filter_map(|row| std::future::ready(Ok(row))).map_err(Into::into).boxed()
 }
 
@@ -131,7 +130,7 @@ mod tests {
         assert_eq!(found, expected);
         files.remove(1);
         let refused = replay_log(&folder, &files, 0).try_collect::<Vec<_>>().await;
-        let told = refused.expect_err("6 is missing").to_string();
-        assert_eq!(told, "change log file 7-8 skips from revision 5 to 7");
+        let message = refused.expect_err("6 is missing").to_string();
+        assert_eq!(message, "change log file 7-8 skips from revision 5 to 7");
     }
 }

@@ -21,7 +21,8 @@ pub(in super::super) struct LogFileBuilder {
     line: Vec<u8>,
     first: i64,
     last: i64,
-    noted: Timestamp,
+    /// The last timestamp in the file.
+    dated: Timestamp,
     /// The arrival time of the last revision, unless a timestamp has been written after it.
     received: Option<Timestamp>,
 }
@@ -31,7 +32,7 @@ impl LogFileBuilder {
     pub(in super::super) fn starting_after(last: i64, now: Timestamp) -> io::Result<Self> {
         let packed = zstd_encoder()?;
         let mut file =
-            Self { packed, line: Vec::new(), first: last + 1, last, noted: now, received: None };
+            Self { packed, line: Vec::new(), first: last + 1, last, dated: now, received: None };
         file.append_entry(&LogEntry::Time(now))?;
         Ok(file)
     }
@@ -41,7 +42,6 @@ impl LogFileBuilder {
         self.last
     }
 
-    /// Whether the file has no revisions.
     pub(in super::super) fn is_empty(&self) -> bool {
         self.last < self.first
     }
@@ -62,7 +62,7 @@ impl LogFileBuilder {
         writes: Vec<WriteEvent>,
         now: Timestamp,
     ) -> io::Result<()> {
-        if now.duration_since(self.noted) >= TIMESTAMP_INTERVAL {
+        if now.duration_since(self.dated) >= TIMESTAMP_INTERVAL {
             self.append_timestamp(now)?;
         }
         for write in writes {
@@ -87,14 +87,14 @@ impl LogFileBuilder {
 
     /// Writes a timestamp, unless the clock has not advanced past the previous one.
     fn append_timestamp(&mut self, now: Timestamp) -> io::Result<()> {
-        if now <= self.noted {
+        if now <= self.dated {
             return Ok(());
         }
         // A restore dates a write by the next time after it. After a quiet period, `now` would be too late for that.
-        if let Some(received) = self.received.take().filter(|it| (self.noted..now).contains(it)) {
+        if let Some(received) = self.received.take().filter(|it| (self.dated..now).contains(it)) {
             self.append_entry(&LogEntry::Time(received))?;
         }
-        self.noted = now;
+        self.dated = now;
         self.append_entry(&LogEntry::Time(now))
     }
 

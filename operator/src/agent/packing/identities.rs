@@ -16,10 +16,8 @@ const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 /// An error while reading the `age` key files.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The file does not exist or is not readable.
     #[error("failed to read the secret keys in {0}")]
     File(String, #[source] object_store::Error),
-    /// The argument is a secret key instead of a path.
     #[error("--identity was given a secret key: pass the path of the key file instead")]
     Pasted,
 }
@@ -27,7 +25,6 @@ pub enum KeyFileError {
 /// The reason why an encrypted file cannot be decrypted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecryptionKeyError {
-    /// No key file was configured.
     #[error(
         "it is encrypted, but no decryption key is configured: put the `age-keygen` key file in \
          a Secret and reference it in spec.backup.identitySecretRef, or in \
@@ -35,7 +32,6 @@ pub enum DecryptionKeyError {
          FILE)"
     )]
     NotNamed,
-    /// The configured Secret or files contain no key.
     #[error(
         "it is encrypted, but the identitySecretRef Secret (command line: --identity) is \
          missing or has no {SECRET_KEY_PREFIX} line: create it from the `age-keygen` key file, without \
@@ -48,12 +44,10 @@ pub enum DecryptionKeyError {
          malformed: copy the key again"
     )]
     Misspelt {
-        /// The name of the key file.
         file: String,
         /// The line number, starting at 1.
         line: usize,
     },
-    /// All keys are valid, but none matches.
     #[error(
         "it is encrypted with a different key: add the secret key that was in use at backup \
          time to the identitySecretRef Secret (command line: --identity)"
@@ -70,30 +64,30 @@ pub(in super::super) struct Identities {
 }
 
 impl Identities {
-    /// Loads the keys from `places`, each of which is a key file or a directory of key files.
+    /// Loads the keys from `paths`, each of which is a key file or a directory of key files.
     pub(in super::super) async fn load(
-        places: &[String],
+        paths: &[String],
         folders: &DirectoryOpener,
     ) -> Result<Self, KeyFileError> {
-        let mut found = Self { are_named: !places.is_empty(), ..Self::default() };
-        for place in places {
-            if has_secret_key(place) {
+        let mut found = Self { are_named: !paths.is_empty(), ..Self::default() };
+        for path in paths {
+            if has_secret_key(path) {
                 return Err(KeyFileError::Pasted);
             }
-            let read = found.load_path(place, folders).await;
-            read.map_err(|error| KeyFileError::File(place.clone(), error))?;
+            let read = found.load_path(path, folders).await;
+            read.map_err(|error| KeyFileError::File(path.clone(), error))?;
         }
         Ok(found)
     }
 
     async fn load_path(
         &mut self,
-        place: &str,
+        path: &str,
         folders: &DirectoryOpener,
     ) -> object_store::Result<()> {
-        let (above, name) = place.split_at(place.rfind('/').map_or(0, |at| at + 1));
-        let above = if above.is_empty() { "." } else { above };
-        let as_file = async { folders(above)?.get(&Path::parse(name)?).await?.bytes().await };
+        let (parent, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
+        let parent = if parent.is_empty() { "." } else { parent };
+        let as_file = async { folders(parent)?.get(&Path::parse(name)?).await?.bytes().await };
         let no_file = match as_file.await {
             Ok(content) => {
                 self.add_keys_from_file(name, &content);
@@ -102,7 +96,7 @@ impl Identities {
             Err(error) => error,
         };
         // The path is not a readable file, so try it as a directory.
-        let folder = folders(&format!("{place}/")).map_err(|_| no_file)?;
+        let folder = folders(&format!("{path}/")).map_err(|_| no_file)?;
         for file in folder.list_with_delimiter(None).await?.objects {
             if file.size <= MAX_KEY_FILE_BYTES {
                 let content = folder.get(&file.location).await?.bytes().await?;
@@ -112,18 +106,17 @@ impl Identities {
         Ok(())
     }
 
-    /// Adds the keys found in a file's `content`. Keys are ASCII, so dropping NUL bytes also handles PowerShell's
-    /// UTF-16.
+    /// Keys are ASCII, so dropping NUL bytes also handles PowerShell's UTF-16.
     pub(super) fn add_keys_from_file(&mut self, file: &str, content: &[u8]) {
         self.are_named = true;
         let text = String::from_utf8_lossy(content).replace('\0', "").to_ascii_uppercase();
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default();
-            let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
-            for word in words.filter(|it| it.starts_with(SECRET_KEY_PREFIX)) {
-                if let Ok(key) = word.parse::<age::x25519::Identity>() {
+            let tokens = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
+            for token in tokens.filter(|it| it.starts_with(SECRET_KEY_PREFIX)) {
+                if let Ok(key) = token.parse::<age::x25519::Identity>() {
                     self.keys.push(Box::new(key));
-                } else if let Ok(key) = word.parse::<age::pq::Identity>() {
+                } else if let Ok(key) = token.parse::<age::pq::Identity>() {
                     self.keys.push(Box::new(key));
                 } else {
                     self.misspelt =

@@ -67,14 +67,14 @@ impl Packer {
     }
 
     /// Packs the next chunk, and returns the output that is ready so far.
-    pub(in super::super) fn pack_chunk(&mut self, piece: &[u8]) -> io::Result<Vec<u8>> {
+    pub(in super::super) fn pack_chunk(&mut self, chunk: &[u8]) -> io::Result<Vec<u8>> {
         match &mut self.compressor {
             Some(compressor) => {
-                compressor.write_all(piece)?;
+                compressor.write_all(chunk)?;
                 let compressed = mem::take(compressor.get_mut());
                 self.write_output(&compressed)?;
             }
-            None => self.write_output(piece)?,
+            None => self.write_output(chunk)?,
         }
         Ok(self.packed.take())
     }

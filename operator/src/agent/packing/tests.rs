@@ -28,11 +28,11 @@ fn random_bytes(length: usize) -> Vec<u8> {
 fn pack(content: &[u8], compresses: bool, public: &[String]) -> Vec<u8> {
     let recipients = Recipients::parse(public).unwrap();
     let mut packer = Packer::new(compresses, recipients.as_ref()).unwrap();
-    let begun: Vec<u8> =
+    let streamed: Vec<u8> =
         content.chunks(5000).flat_map(|it| packer.pack_chunk(it).unwrap()).collect();
     let rest = packer.finish().unwrap();
     assert!(rest.len() < 4 * CHUNK_BYTES, "output must be streamed, not buffered until the end");
-    [begun, rest].concat()
+    [streamed, rest].concat()
 }
 
 /// Streams `file`, starting with chunks that are shorter than the magic bytes.
@@ -74,10 +74,8 @@ async fn store_error_is_not_reported_as_corruption() {
     for length in [40, 1500] {
         let away = object_store::Error::NotSupported { source: "away".into() };
         let file = chunked_stream(&file[..length]).chain(stream::iter([Err(away.into())]));
-        assert!(matches!(
-            unpack(file.boxed(), &identities_from_file(&secret)).await,
-            Err(UnpackError::Store(_))
-        ));
+        let unpacked = unpack(file.boxed(), &identities_from_file(&secret)).await;
+        assert!(matches!(unpacked, Err(UnpackError::Store(_))));
     }
 }
 
@@ -92,10 +90,8 @@ async fn keys_are_found_however_their_file_was_saved() {
         format!("\u{feff}{secret}").into_bytes(),
         format!("{other}\n\n{}\n  \"{secret}\" # since May", &other[..30]).into_bytes(),
     ] {
-        assert_eq!(
-            unpack(chunked_stream(&file), &identities_from_file(saved)).await.unwrap(),
-            b"data"
-        );
+        let keys = identities_from_file(saved);
+        assert_eq!(unpack(chunked_stream(&file), &keys).await.unwrap(), b"data");
     }
 }
 
@@ -111,20 +107,16 @@ async fn post_quantum_keys_round_trip() {
 async fn decryption_error_explains_why_no_key_matches() {
     let (public, secret) = generate_key_pair();
     let file = pack(b"data", false, std::slice::from_ref(&public));
+    let commented_out = format!("# {secret}\n{}", generate_key_pair().1);
+    let malformed = DecryptionKeyError::Misspelt { file: "key.txt".into(), line: 2 };
     for (keys, why) in [
         (Identities::default(), DecryptionKeyError::NotNamed),
         (identities_from_file(public), DecryptionKeyError::NoKey),
-        (
-            identities_from_file(format!("# {secret}\n{}", generate_key_pair().1)),
-            DecryptionKeyError::OtherKey,
-        ),
-        (
-            identities_from_file(format!("\n{}", &secret[..70])),
-            DecryptionKeyError::Misspelt { file: "key.txt".into(), line: 2 },
-        ),
+        (identities_from_file(commented_out), DecryptionKeyError::OtherKey),
+        (identities_from_file(format!("\n{}", &secret[..70])), malformed),
     ] {
-        let told = unpack(chunked_stream(&file), &keys).await;
-        assert!(matches!(&told, Err(UnpackError::Locked(it)) if *it == why), "{told:?}");
+        let result = unpack(chunked_stream(&file), &keys).await;
+        assert!(matches!(&result, Err(UnpackError::Locked(it)) if *it == why), "{result:?}");
     }
 }
 
@@ -135,8 +127,8 @@ async fn identity_argument_accepts_files_and_directories_but_not_keys() {
     for name in ["Schlüssel (alt).txt", "new"] {
         std::fs::write(format!("{folder}/{name}"), generate_key_pair().1).unwrap();
     }
-    let read = async |place: String| {
-        Identities::load(&[place], &open_directory).await.map(|it| it.iter_keys().count())
+    let read = async |path: String| {
+        Identities::load(&[path], &open_directory).await.map(|it| it.iter_keys().count())
     };
     for (below, found) in [("", 2), ("/", 2), ("/Schlüssel (alt).txt", 1)] {
         assert_eq!(read(format!("{folder}{below}")).await.unwrap(), found, "{below}");

@@ -1,8 +1,6 @@
-//! Streaming decryption and decompression. The format is detected from magic bytes, so files from other tools can have
-//! any name.
+//! Streaming decryption and decompression. Magic bytes decide the format, so files from other tools can have any name.
 //!
-//! Invariants: a truncated or modified file ends in an error. A wrong key is detected before the first chunk is
-//! returned.
+//! Invariants: a truncated or modified file ends in an error. A wrong key is detected before the first chunk.
 
 use std::{io, sync::Arc};
 
@@ -27,16 +25,13 @@ const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 /// An error while downloading, decrypting or decompressing a file.
 #[derive(Debug, thiserror::Error)]
 pub enum UnpackError {
-    /// Reading from the store failed.
     #[error(transparent)]
     Store(#[from] object_store::Error),
     /// No secret key decrypts the file.
     #[error(transparent)]
     Locked(#[from] DecryptionKeyError),
-    /// The file is corrupt.
     #[error("the file is corrupt")]
     Damaged(#[source] io::Error),
-    /// The file is truncated.
     #[error("the file is truncated")]
     Cut,
 }
@@ -85,13 +80,13 @@ pub(in super::super) async fn decrypt_stream(
             DecryptError::Io(error) => error.into(),
             other => UnpackError::Damaged(io::Error::other(other)),
         })?;
-    let pieces = stream::try_unfold(reader, |mut reader| async move {
-        let mut piece = vec![0; CHUNK_BYTES];
-        let length = reader.read(&mut piece).await?;
-        piece.truncate(length);
-        Ok((length > 0).then(|| (piece.into(), reader)))
+    let chunks = stream::try_unfold(reader, |mut reader| async move {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        let length = reader.read(&mut chunk).await?;
+        chunk.truncate(length);
+        Ok((length > 0).then(|| (chunk.into(), reader)))
     });
-    Ok(pieces.boxed())
+    Ok(chunks.boxed())
 }
 
 /// Returns whether `file` starts with `magic`, and a stream of the complete file.
@@ -100,14 +95,13 @@ async fn peek_magic(file: ChunkStream, magic: &[u8]) -> Result<(bool, ChunkStrea
     let mut file: ChunkStream = file.fuse().boxed();
     let mut seen: Vec<Bytes> = Vec::new();
     while seen.iter().map(Bytes::len).sum::<usize>() < magic.len() {
-        let Some(piece) = file.try_next().await? else { break };
-        seen.push(piece);
+        let Some(chunk) = file.try_next().await? else { break };
+        seen.push(chunk);
     }
-    let does = seen.iter().flatten().take(magic.len()).eq(magic);
-    Ok((does, stream::iter(seen).map(Ok).chain(file).boxed()))
+    let has_magic = seen.iter().flatten().take(magic.len()).eq(magic);
+    Ok((has_magic, stream::iter(seen).map(Ok).chain(file).boxed()))
 }
 
-/// Decompresses a zstd stream.
 pub(in super::super) fn decompress_stream(file: ChunkStream) -> Result<ChunkStream, UnpackError> {
     let (decoder, packed) = (Decoder::new()?, Bytes::new());
     let state = DecompressionState { file, decoder, packed, has_more: false, is_whole: false };
@@ -126,7 +120,7 @@ struct DecompressionState {
 
 impl DecompressionState {
     async fn next_chunk(mut self) -> Result<Option<(Bytes, Self)>, UnpackError> {
-        let mut piece = vec![0; CHUNK_BYTES];
+        let mut chunk = vec![0; CHUNK_BYTES];
         loop {
             while self.packed.is_empty() && !self.has_more {
                 match self.file.try_next().await? {
@@ -135,15 +129,15 @@ impl DecompressionState {
                     None => return Err(UnpackError::Cut),
                 }
             }
-            let done = self.decoder.run_on_buffers(&self.packed, &mut piece)?;
+            let done = self.decoder.run_on_buffers(&self.packed, &mut chunk)?;
             self.packed.advance(done.bytes_read);
             self.is_whole = done.remaining == 0;
             self.has_more = !self.is_whole && done.bytes_written == CHUNK_BYTES;
             if done.bytes_written > 0 {
                 // Writers buffer many chunks and count their length, not their capacity.
-                piece.truncate(done.bytes_written);
-                piece.shrink_to_fit();
-                return Ok(Some((piece.into(), self)));
+                chunk.truncate(done.bytes_written);
+                chunk.shrink_to_fit();
+                return Ok(Some((chunk.into(), self)));
             }
         }
     }

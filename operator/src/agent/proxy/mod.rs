@@ -1,5 +1,4 @@
-//! Connects to a backup store through the HTTP, HTTPS or SOCKS5 proxy set in the environment, or directly if none is
-//! set.
+//! Connects to a backup store directly, or through the HTTP, HTTPS or SOCKS5 proxy set in the environment.
 
 use std::{
     collections::BTreeMap,
@@ -96,9 +95,7 @@ impl ProxyRules {
     /// Adds the proxy headers to a plain HTTP request that goes through a proxy. HTTPS requests are tunneled instead.
     pub(super) fn add_proxy_headers(&self, request: &mut HttpRequest) {
         let is_plain = request.uri().scheme() == Some(&Scheme::HTTP);
-        let Some(via) = is_plain.then(|| self.0.intercept(request.uri())).flatten() else {
-            return;
-        };
+        let Some(via) = is_plain.then(|| self.0.intercept(request.uri())).flatten() else { return };
         // Some proxies (tinyproxy) silently serve only one request per connection and let the next one hang.
         let headers = request.headers_mut();
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
@@ -153,9 +150,8 @@ impl ProxyConnector {
             return Ok(StoreConnection::end_to_end(stream.into()));
         };
         let proxy = via.uri().clone();
-        self.connect_via_proxy(&via, destination)
-            .await
-            .map_err(|source| ProxyConnectError { proxy, source }.into())
+        let connected = self.connect_via_proxy(&via, destination).await;
+        connected.map_err(|source| ProxyConnectError { proxy, source }.into())
     }
 
     async fn connect_via_proxy(
@@ -174,8 +170,7 @@ impl ProxyConnector {
         }
         if destination.scheme() == Some(&Scheme::HTTP) {
             let stream = self.tls.oneshot(proxy).await?;
-            let through_requests = true;
-            return Ok(StoreConnection { stream, through_requests });
+            return Ok(StoreConnection { stream, is_forwarded: true });
         }
         let mut tunnel = Tunnel::new(proxy, self.tls);
         if let Some(authorization) = via.basic_auth() {
@@ -203,13 +198,12 @@ impl Service<Uri> for ProxyConnector {
 pub(super) struct StoreConnection {
     stream: MaybeTlsStream,
     /// Whether the peer is a forwarding HTTP proxy, so requests must use absolute URLs.
-    through_requests: bool,
+    is_forwarded: bool,
 }
 
 impl StoreConnection {
     fn end_to_end(stream: MaybeTlsStream) -> Self {
-        let through_requests = false;
-        Self { stream, through_requests }
+        Self { stream, is_forwarded: false }
     }
 
     fn pinned_stream(self: Pin<&mut Self>) -> Pin<&mut MaybeTlsStream> {
@@ -219,7 +213,7 @@ impl StoreConnection {
 
 impl Connection for StoreConnection {
     fn connected(&self) -> Connected {
-        self.stream.connected().proxy(self.through_requests)
+        self.stream.connected().proxy(self.is_forwarded)
     }
 }
 

@@ -12,55 +12,53 @@ use super::*;
 use crate::{agent::production_http_client, error::error_chain};
 
 fn env_vars<const N: usize>(set: [(&str, &str); N]) -> BTreeMap<String, String> {
-    let set = set.into_iter();
-    set.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    set.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// Starts a fake proxy that replies to one request with `answer`. Returns its address and a task that yields the
-/// request.
-async fn spawn_fake_proxy(answer: &'static str) -> (String, JoinHandle<String>) {
+/// Starts a fake proxy that answers one request. Returns its address and a task that yields the request.
+async fn spawn_fake_proxy(response: &'static str) -> (String, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let heard = tokio::spawn(async move {
+    let received = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
-        let mut heard = vec![0; 4096];
-        let read = stream.read(&mut heard).await.unwrap();
-        stream.write_all(answer.as_bytes()).await.unwrap();
-        heard.truncate(read);
-        String::from_utf8_lossy(&heard).into_owned()
+        let mut received = vec![0; 4096];
+        let read = stream.read(&mut received).await.unwrap();
+        stream.write_all(response.as_bytes()).await.unwrap();
+        received.truncate(read);
+        String::from_utf8_lossy(&received).into_owned()
     });
-    (address, heard)
+    (address, received)
 }
 
 async fn http_get(url: &str, variables: &BTreeMap<String, String>) -> Result<u16, String> {
     let client = production_http_client(variables).map_err(|failure| error_chain(&failure))?;
     let request = Request::get(url).body(Bytes::new().into()).unwrap();
-    let answer = client.execute(request).await;
-    answer.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
+    let response = client.execute(request).await;
+    response.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
 }
 
 const OK_RESPONSE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
 
 #[tokio::test]
 async fn plain_requests_are_forwarded_with_proxy_credentials() {
-    let (address, heard) = spawn_fake_proxy(OK_RESPONSE).await;
+    let (address, received) = spawn_fake_proxy(OK_RESPONSE).await;
     let proxy = format!("http://me:p%40ss@{address}");
-    let told = env_vars([("HTTP_PROXY", &proxy), ("NO_PROXY", "10.0.0.0/8")]);
-    assert_eq!(http_get("http://store.test:9000/backups", &told).await, Ok(200));
-    let heard = heard.await.unwrap();
-    assert!(heard.starts_with("GET http://store.test:9000/backups HTTP/1.1"), "{heard}");
-    assert!(heard.contains("proxy-authorization: Basic bWU6cEBzcw=="), "{heard}");
-    assert!(heard.contains("connection: close"), "{heard}");
+    let vars = env_vars([("HTTP_PROXY", &proxy), ("NO_PROXY", "10.0.0.0/8")]);
+    assert_eq!(http_get("http://store.test:9000/backups", &vars).await, Ok(200));
+    let received = received.await.unwrap();
+    assert!(received.starts_with("GET http://store.test:9000/backups HTTP/1.1"), "{received}");
+    assert!(received.contains("proxy-authorization: Basic bWU6cEBzcw=="), "{received}");
+    assert!(received.contains("connection: close"), "{received}");
 }
 
 #[tokio::test]
 async fn https_requests_use_a_connect_tunnel() {
-    let (address, heard) =
+    let (address, received) =
         spawn_fake_proxy("HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").await;
-    let told = env_vars([("https_proxy", &address)]);
-    let refused = http_get("https://store.test/backups", &told).await.unwrap_err();
-    let heard = heard.await.unwrap();
-    assert!(heard.starts_with("CONNECT store.test:443 HTTP/1.1"), "{heard}");
+    let vars = env_vars([("https_proxy", &address)]);
+    let refused = http_get("https://store.test/backups", &vars).await.unwrap_err();
+    let received = received.await.unwrap();
+    assert!(received.starts_with("CONNECT store.test:443 HTTP/1.1"), "{received}");
     let named = format!("failed to connect through the proxy http://{address}/");
     assert!(refused.contains(&named), "{refused}");
     assert!(refused.contains("proxy authorization required"), "{refused}");
@@ -68,22 +66,22 @@ async fn https_requests_use_a_connect_tunnel() {
 
 #[tokio::test]
 async fn no_proxy_hosts_are_reached_directly() {
-    let (address, heard) = spawn_fake_proxy(OK_RESPONSE).await;
-    let told = env_vars([("ALL_PROXY", "http://127.0.0.1:1"), ("NO_PROXY", "127.0.0.1")]);
-    assert_eq!(http_get(&format!("http://{address}/backups"), &told).await, Ok(200));
-    assert!(heard.await.unwrap().starts_with("GET /backups HTTP/1.1"));
+    let (address, received) = spawn_fake_proxy(OK_RESPONSE).await;
+    let vars = env_vars([("ALL_PROXY", "http://127.0.0.1:1"), ("NO_PROXY", "127.0.0.1")]);
+    assert_eq!(http_get(&format!("http://{address}/backups"), &vars).await, Ok(200));
+    assert!(received.await.unwrap().starts_with("GET /backups HTTP/1.1"));
 }
 
 #[tokio::test]
 async fn store_proxy_overrides_the_operators_proxies() {
-    let (address, heard) = spawn_fake_proxy(OK_RESPONSE).await;
-    let told = env_vars([
+    let (address, received) = spawn_fake_proxy(OK_RESPONSE).await;
+    let vars = env_vars([
         (STORE_PROXY, &address),
         ("HTTP_PROXY", "http://127.0.0.1:1"),
         ("NO_PROXY", "*"),
     ]);
-    assert_eq!(http_get("http://store.test/backups", &told).await, Ok(200));
-    assert!(heard.await.unwrap().starts_with("GET http://store.test/backups"));
+    assert_eq!(http_get("http://store.test/backups", &vars).await, Ok(200));
+    assert!(received.await.unwrap().starts_with("GET http://store.test/backups"));
 }
 
 #[test]
@@ -103,7 +101,7 @@ fn invalid_proxy_error_names_the_variable() {
 
 #[test]
 fn pods_get_proxy_variables_without_passwords() {
-    let said = env_vars([
+    let all = env_vars([
         ("HTTPS_PROXY", "http://me:secret@proxy:3128"),
         ("http_proxy", "proxy:3128"),
         ("NO_PROXY", ".cluster.local,10.0.0.0/8"),
@@ -114,7 +112,7 @@ fn pods_get_proxy_variables_without_passwords() {
         ("http_proxy", "proxy:3128"),
         ("NO_PROXY", ".cluster.local,10.0.0.0/8"),
     ]);
-    assert_eq!(proxy_variables(said), passed);
+    assert_eq!(proxy_variables(all), passed);
 }
 
 #[test]

@@ -20,8 +20,8 @@ pub(super) const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 /// The maximum delay between two attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Returns an exponential backoff policy that retries for up to `patience`.
-pub(super) fn retry_config(patience: Duration) -> RetryConfig {
+/// Returns an exponential backoff policy that retries for up to `timeout`.
+pub(super) fn retry_config(timeout: Duration) -> RetryConfig {
     RetryConfig {
         backoff: BackoffConfig {
             init_backoff: Duration::from_millis(500),
@@ -31,7 +31,7 @@ pub(super) fn retry_config(patience: Duration) -> RetryConfig {
         },
         // High enough that the timeout always expires first.
         max_retries: 1000,
-        retry_timeout: patience,
+        retry_timeout: timeout,
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn read_resumable(
         at: 0,
         size: None,
         rest: None,
-        has_moved: false,
+        has_progressed: false,
     };
     stream::try_unfold(reading, ResumableDownload::next_chunk).boxed()
 }
@@ -60,7 +60,7 @@ struct ResumableDownload {
     size: Option<u64>,
     rest: Option<BoxStream<'static, Result<Bytes>>>,
     /// Whether any bytes were received since the last reconnect.
-    has_moved: bool,
+    has_progressed: bool,
 }
 
 impl ResumableDownload {
@@ -71,14 +71,14 @@ impl ResumableDownload {
                 None => self.request_remainder().await?,
             };
             match rest.next().await {
-                Some(Ok(piece)) => {
-                    self.at += piece.len() as u64;
-                    self.has_moved |= !piece.is_empty();
+                Some(Ok(chunk)) => {
+                    self.at += chunk.len() as u64;
+                    self.has_progressed |= !chunk.is_empty();
                     self.rest = Some(rest);
-                    return Ok(Some((piece, self)));
+                    return Ok(Some((chunk, self)));
                 }
                 None => break,
-                Some(Err(_)) if self.has_moved => {}
+                Some(Err(_)) if self.has_progressed => {}
                 Some(Err(error)) => return Err(error),
             }
         }
@@ -92,7 +92,7 @@ impl ResumableDownload {
         };
         let found = self.store.get_opts(&self.path, from_here).await?;
         self.size = Some(found.meta.size);
-        self.has_moved = false;
+        self.has_progressed = false;
         Ok(found.into_stream())
     }
 }

@@ -29,13 +29,13 @@ struct ConnectionReset;
 #[derive(Debug)]
 struct FlakyStore {
     after: usize,
-    asked: Arc<AtomicUsize>,
+    requests: Arc<AtomicUsize>,
 }
 
 #[async_trait]
 impl HttpService for FlakyStore {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+        self.requests.fetch_add(1, Ordering::Relaxed);
         let from = request.headers().get(RANGE).map_or(0, |range| {
             let range = range.to_str().expect("text");
             let from = range.strip_prefix("bytes=").expect("bytes");
@@ -48,18 +48,18 @@ impl HttpService for FlakyStore {
             frames.push(Err(HttpError::new(HttpErrorKind::Interrupted, ConnectionReset)));
         }
         let range = format!("bytes {from}-{}/{size}", size - 1);
-        let answer = Response::builder()
+        let response = Response::builder()
             .status(if from > 0 { 206 } else { 200 })
             .header("content-length", size - from)
             .header("content-range", range);
         let body = HttpResponseBody::new(StreamBody::new(stream::iter(frames)));
-        Ok(answer.body(body).expect("an answer"))
+        Ok(response.body(body).expect("an answer"))
     }
 }
 
 async fn read_all(after: usize) -> (Result<Vec<Bytes>>, usize) {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let service = FlakyStore { after, asked: Arc::clone(&asked) };
+    let requests = Arc::new(AtomicUsize::new(0));
+    let service = FlakyStore { after, requests: Arc::clone(&requests) };
     let store = AmazonS3Builder::new()
         .with_bucket_name("b")
         .with_access_key_id("a")
@@ -68,21 +68,21 @@ async fn read_all(after: usize) -> (Result<Vec<Bytes>>, usize) {
         .build();
     let store: Arc<dyn ObjectStore> = Arc::new(store.expect("a store"));
     let read = read_resumable(&store, &Path::from("a")).try_collect().await;
-    (read, asked.load(Ordering::Relaxed))
+    (read, requests.load(Ordering::Relaxed))
 }
 
 #[tokio::test]
 async fn download_resumes_after_every_connection_reset() {
-    let (pieces, asked) = read_all(10).await;
-    assert_eq!(pieces.expect("a file").concat(), CONTENT);
-    assert_eq!(asked, CONTENT.len().div_ceil(10));
+    let (chunks, requests) = read_all(10).await;
+    assert_eq!(chunks.expect("a file").concat(), CONTENT);
+    assert_eq!(requests, CONTENT.len().div_ceil(10));
 }
 
 #[tokio::test]
 async fn download_without_progress_fails() {
-    let (pieces, asked) = read_all(0).await;
-    assert!(pieces.is_err());
-    assert_eq!(asked, 1);
+    let (chunks, requests) = read_all(0).await;
+    assert!(chunks.is_err());
+    assert_eq!(requests, 1);
 }
 
 #[test]

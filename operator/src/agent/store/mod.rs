@@ -73,8 +73,7 @@ pub enum StoreError {
     None,
 }
 
-/// Opens a store and checks that `folder` can be listed, so that a misconfiguration fails before any member is
-/// contacted.
+/// Opens a store and lists `folder`, so that a misconfiguration fails before any member is contacted.
 pub(super) async fn open_store(
     store: &Store,
     folder: &Path,
@@ -83,34 +82,32 @@ pub(super) async fn open_store(
     open_with_retry_timeout(store, folder, context, STORE_RETRY_TIMEOUT).await
 }
 
-/// Opens a store like [`open_store`], but retries each request for up to `patience`.
+/// Opens a store like [`open_store`], but retries each request for up to `timeout`.
 pub(super) async fn open_with_retry_timeout(
     store: &Store,
     folder: &Path,
     context: &AgentContext,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Arc<dyn ObjectStore>, StoreError> {
-    let retries = retry_config(patience);
+    let retry = retry_config(timeout);
     let (opened, bucket) = if let Some(s3) = &store.s3 {
-        (s3_store(s3, context, retries).await?, format!("bucket {}", s3.bucket))
+        (s3_store(s3, context, retry).await?, format!("bucket {}", s3.bucket))
     } else if let Some(gcs) = &store.gcs {
-        (gcs_store(gcs, context, retries).await?, format!("bucket {}", gcs.bucket))
+        (gcs_store(gcs, context, retry).await?, format!("bucket {}", gcs.bucket))
     } else if let Some(azure) = &store.azure {
         let container = format!("container {}", azure.container);
-        (azure_store(azure, context, retries).await?, container)
+        (azure_store(azure, context, retry).await?, container)
     } else if store.volume.is_some() {
         return (context.folder)(STORE_MOUNT).map_err(StoreError::Unusable);
     } else {
         return Err(StoreError::None);
     };
-    let Some(Err(error)) = opened.list(Some(folder)).next().await else {
-        return Ok(opened);
-    };
-    let told = error_chain(&error);
+    let Some(Err(error)) = opened.list(Some(folder)).next().await else { return Ok(opened) };
+    let message = error_chain(&error);
     if is_access_denied(&error) {
         // Credentials that can write but not list are enough for most backups; restores can use other credentials.
         Ok(opened)
-    } else if told.contains("status code: 404") {
+    } else if message.contains("status code: 404") {
         Err(StoreError::NoBucket(bucket, error))
     } else {
         Err(StoreError::NotListed(error))
@@ -123,8 +120,8 @@ pub(super) fn is_access_denied(error: &object_store::Error) -> bool {
 }
 
 /// Whether an error message contains HTTP status 403.
-pub(super) fn mentions_access_denied(told: &str) -> bool {
-    told.contains("status code: 403")
+pub(super) fn mentions_access_denied(message: &str) -> bool {
+    message.contains("status code: 403")
 }
 
 /// Store error messages that indicate a missing or wrong spec field, each with its fix.
@@ -140,13 +137,11 @@ const CONFIGURATION_HINTS: [(&str, &str); 5] = [
 ];
 
 /// Prefixes a store's error message with the fix from `CONFIGURATION_HINTS`, if one matches.
-pub(super) fn with_configuration_hint(told: String) -> String {
-    let lower = told.to_lowercase();
-    let known = CONFIGURATION_HINTS.iter();
-    let mut known = known.filter(|(said, _)| lower.contains(&said.to_lowercase()));
-    match known.next() {
-        Some((_, advice)) => format!("{advice} in the store configuration: {told}"),
-        None => told,
+pub(super) fn with_configuration_hint(message: String) -> String {
+    let lower = message.to_lowercase();
+    match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
+        Some((_, advice)) => format!("{advice} in the store configuration: {message}"),
+        None => message,
     }
 }
 
@@ -154,13 +149,11 @@ fn required_env_var<'a>(
     context: &'a AgentContext,
     variable: &'static str,
 ) -> Result<&'a str, StoreError> {
-    let value = context.variables.get(variable).map(|value| value.trim());
-    let value = value.filter(|value| !value.is_empty());
-    value.ok_or(StoreError::NoCredentials(variable))
+    let value = context.variables.get(variable).map(String::as_str);
+    trimmed_non_empty(value).ok_or(StoreError::NoCredentials(variable))
 }
 
-/// Normalizes an endpoint URL: trims whitespace and trailing slashes, and lowercases the scheme or defaults it to
-/// `https`.
+/// Trims whitespace and trailing slashes, and lowercases the scheme or defaults it to `https`.
 fn normalize_endpoint(endpoint: &str) -> String {
     let endpoint = endpoint.trim().trim_end_matches('/');
     match endpoint.split_once("://") {
@@ -187,20 +180,16 @@ fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
     text.map(str::trim).filter(|it| !it.is_empty())
 }
 
-type OpenStoreResult = Result<Arc<dyn ObjectStore>, StoreError>;
+type OpenResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
 /// Requests credentials up front, because a later failure would look like access denied by the store.
 async fn check_credentials<C>(
-    given: &Arc<dyn CredentialProvider<Credential = C>>,
+    credentials: &Arc<dyn CredentialProvider<Credential = C>>,
 ) -> Result<(), StoreError> {
-    given.get_credential().await.map(drop).map_err(StoreError::NotIdentified)
+    credentials.get_credential().await.map(drop).map_err(StoreError::NotIdentified)
 }
 
-async fn s3_store(
-    store: &S3Store,
-    context: &AgentContext,
-    retries: RetryConfig,
-) -> OpenStoreResult {
+async fn s3_store(store: &S3Store, context: &AgentContext, retry: RetryConfig) -> OpenResult {
     let region = trimmed_non_empty(store.region.as_deref()).unwrap_or("us-east-1");
     let endpoint = trimmed_non_empty(store.endpoint.as_deref()).map(normalize_endpoint);
     let bucket = store.bucket.trim();
@@ -217,7 +206,7 @@ async fn s3_store(
         // Some S3-compatible stores lack bulk delete, and an agent deletes few files.
         .with_disable_bulk_delete(true)
         .with_http_connector(SharedClientConnector(context.http.clone()))
-        .with_retry(retries);
+        .with_retry(retry);
     let without_keys = store.service_account_name.is_some();
     builder = if without_keys {
         identity::with_aws_workload_identity(builder, region, context)?
@@ -229,8 +218,7 @@ async fn s3_store(
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     if let Some(endpoint) = endpoint {
-        // `object_store` uses the endpoint verbatim, so for virtual-hosted style the host must already include the
-        // bucket.
+        // `object_store` uses the endpoint verbatim, so for virtual-hosted style its host must include the bucket.
         let endpoint =
             if in_path { endpoint } else { endpoint.replacen("://", &format!("://{bucket}."), 1) };
         builder = builder.with_allow_http(is_plain_http(&endpoint)).with_endpoint(endpoint);
@@ -263,9 +251,7 @@ fn with_server_side_encryption(
 ) -> object_store::Result<AmazonS3Builder> {
     let key = trimmed_non_empty(store.kms_key_id.as_deref());
     let kind = store.server_side_encryption;
-    let Some(kind) = kind.or(key.map(|_| ServerSideEncryption::Kms)) else {
-        return Ok(builder);
-    };
+    let Some(kind) = kind.or(key.map(|_| ServerSideEncryption::Kms)) else { return Ok(builder) };
     let builder = builder.with_config("aws_server_side_encryption".parse()?, kind.header_value());
     Ok(match key {
         Some(key) => builder.with_config("aws_sse_kms_key_id".parse()?, key),
@@ -273,29 +259,25 @@ fn with_server_side_encryption(
     })
 }
 
-async fn gcs_store(
-    store: &GcsStore,
-    context: &AgentContext,
-    retries: RetryConfig,
-) -> OpenStoreResult {
+async fn gcs_store(store: &GcsStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(store.bucket.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))
-        .with_retry(retries.clone());
+        .with_retry(retry.clone());
     let built = if store.service_account_name.is_some() {
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
         let (Some(provider), Ok(token)) = (provider, required_env_var(context, STORE_TOKEN_FILE))
         else {
             return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider"));
         };
-        let given: GcpCredentialProvider = Arc::new(GoogleTokenProvider::new(
+        let credentials: GcpCredentialProvider = Arc::new(GoogleTokenProvider::new(
             context.http.clone(),
             provider.of_exchange,
             token.to_owned(),
-            retries,
+            retry,
         ));
-        check_credentials(&given).await?;
-        builder.with_credentials(given)
+        check_credentials(&credentials).await?;
+        builder.with_credentials(credentials)
     } else {
         let key = required_env_var(context, "GOOGLE_SERVICE_ACCOUNT_KEY");
         let key = key.map_err(|_| StoreError::NoCredentials("service-account.json"))?;
@@ -304,15 +286,11 @@ async fn gcs_store(
     Ok(Arc::new(built.build().map_err(StoreError::Unusable)?))
 }
 
-async fn azure_store(
-    store: &AzureStore,
-    context: &AgentContext,
-    retries: RetryConfig,
-) -> OpenStoreResult {
+async fn azure_store(store: &AzureStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
     let mut builder = MicrosoftAzureBuilder::new()
         .with_container_name(store.container.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))
-        .with_retry(retries);
+        .with_retry(retry);
     let endpoint = trimmed_non_empty(store.endpoint.as_deref()).map(normalize_endpoint);
     let without_keys = store.service_account_name.is_some();
     builder = if without_keys {

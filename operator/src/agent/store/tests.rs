@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, sync::Mutex};
 
 use async_trait::async_trait;
-use futures::FutureExt;
 use http::{Method, Response, StatusCode};
 use object_store::{
     MultipartUpload, ObjectStoreExt, PutPayload,
@@ -13,16 +12,17 @@ use object_store::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{
-    agent::{AgentContext, BackupJob, backup::find_existing_backup},
-    backend::{SystemClock, TcpDial},
+use crate::agent::{
+    BackupJob,
+    backup::find_existing_backup,
+    fixtures::{agent_context, parse_job},
 };
 
 type RecordedRequests = Arc<Mutex<Vec<http::request::Parts>>>;
 
 #[derive(Debug)]
 struct FakeS3 {
-    heard: RecordedRequests,
+    sent: RecordedRequests,
     /// The response to list requests.
     lists: (StatusCode, &'static str),
 }
@@ -40,9 +40,9 @@ impl HttpService for FakeS3 {
             ),
             _ => (StatusCode::OK, ""),
         };
-        self.heard.lock().expect("a list").push(head);
-        let answer = Response::builder().status(status).header("etag", "e");
-        Ok(answer.body(body.to_owned().into()).expect("an answer"))
+        self.sent.lock().expect("a list").push(head);
+        let response = Response::builder().status(status).header("etag", "e");
+        Ok(response.body(body.to_owned().into()).expect("an answer"))
     }
 }
 
@@ -51,37 +51,29 @@ const EMPTY_LISTING: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></
 async fn open_fake_s3(
     fields: Value,
     lists: (StatusCode, &'static str),
-) -> (OpenStoreResult, RecordedRequests) {
+) -> (OpenResult, RecordedRequests) {
     let mut s3 = json!({"bucket": "backups", "credentialsSecretRef": {"name": "keys"}});
     for (field, value) in fields.as_object().expect("fields") {
         s3[field] = value.clone();
     }
     let store: Store = serde_json::from_value(json!({"s3": s3})).expect("a store");
-    let heard = RecordedRequests::default();
+    let sent = RecordedRequests::default();
     let keys = [("AWS_ACCESS_KEY_ID", "id\n"), ("AWS_SECRET_ACCESS_KEY", " secret\r\n")];
-    let context = AgentContext {
-        etcd: Arc::new(TcpDial),
-        http: HttpClient::new(FakeS3 { heard: Arc::clone(&heard), lists }),
-        folder: Arc::new(|_| unreachable!("there is no volume")),
-        variables: BTreeMap::from(keys.map(|(key, value)| (key.to_owned(), value.to_owned()))),
-        clock: Arc::new(SystemClock),
-        serve: Arc::new(crate::agent::start_http_server),
-        stop: std::future::pending().boxed().shared(),
-    };
-    (open_store(&store, &Path::from("shop/demo/u1"), &context).await, heard)
+    let variables = BTreeMap::from(keys.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    let http = HttpClient::new(FakeS3 { sent: Arc::clone(&sent), lists });
+    let context = agent_context(http, variables);
+    (open_store(&store, &Path::from("shop/demo/u1"), &context).await, sent)
 }
 
 /// Returns the requests of one simple and one multipart upload to an S3 store with these `fields`.
 async fn upload_requests(fields: Value) -> Vec<http::request::Parts> {
-    let (store, heard) = open_fake_s3(fields, EMPTY_LISTING).await;
+    let (store, sent) = open_fake_s3(fields, EMPTY_LISTING).await;
     let (store, path) = (store.expect("a store"), Path::from("a"));
-    let put = store.put(&path, PutPayload::from_static(b"{}"));
-    put.await.expect("an answer");
+    store.put(&path, PutPayload::from_static(b"{}")).await.expect("an answer");
     let mut parts = store.put_multipart(&path).await.expect("an upload");
-    let part = parts.put_part(PutPayload::from_static(b"part"));
-    part.await.expect("an answer");
-    let heard = std::mem::take(&mut *heard.lock().expect("a list"));
-    heard.into_iter().filter(|it| it.method != Method::GET).collect()
+    parts.put_part(PutPayload::from_static(b"part")).await.expect("an answer");
+    let sent = std::mem::take(&mut *sent.lock().expect("a list"));
+    sent.into_iter().filter(|it| it.method != Method::GET).collect()
 }
 
 fn header<'a>(request: &'a http::request::Parts, name: &str) -> Option<&'a str> {
@@ -193,20 +185,16 @@ async fn without_list_permission_only_unambiguous_backups_are_taken() {
     let refused = (StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>");
     let (store, _) = open_fake_s3(json!({}), refused).await;
     let store = store.expect("a store");
-    let outcome = async |more: &[&str]| {
-        let line = "backup --member m --store {} --cluster shop/demo/u1 --name b";
+    let outcome = async |flags: &str| {
         let times = "--time 2026-12-20T12:00:00Z --cluster-since 2026-12-20T06:00:00Z";
-        let line = line.split(' ').chain(times.split(' ')).chain(more.iter().copied());
-        let job = <BackupJob as clap::Args>::augment_args(clap::Command::new("agent"))
-            .try_get_matches_from(line)
-            .and_then(|it| <BackupJob as clap::FromArgMatches>::from_arg_matches(&it));
-        let made = find_existing_backup(&store, &job.expect("a job"), 1).await;
-        made.map(|found| found.is_some()).map_err(|error| error.to_string())
+        let job: BackupJob = parse_job(&format!("--name b {times} {flags}"));
+        let found = find_existing_backup(&store, &job, 1).await;
+        found.map(|it| it.is_some()).map_err(|error| error.to_string())
     };
-    let keep = r#"{"last":1,"daily":0,"weekly":0}"#;
-    assert_eq!(outcome(&["--keep", keep]).await, Ok(false));
-    for more in [[].as_slice(), &["--keep", keep, "--only-found"]] {
-        let refused = outcome(more).await.expect_err("the backup may already exist");
+    let keep = r#"--keep {"last":1,"daily":0,"weekly":0}"#;
+    assert_eq!(outcome(keep).await, Ok(false));
+    for flags in [String::new(), format!("{keep} --only-found")] {
+        let refused = outcome(&flags).await.expect_err("the backup may already exist");
         assert!(refused.contains("s3:ListBucket"), "{refused}");
     }
 }

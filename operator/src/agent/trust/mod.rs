@@ -22,75 +22,74 @@ use x509_parser::parse_x509_certificate;
 use super::http_error::HttpClientError;
 use crate::tls::read_bundle;
 
-/// Builds a TLS client configuration that trusts the certificates in `own` in addition to the default root CAs.
-pub(super) fn client_config(own: &[u8]) -> Result<ClientConfig, HttpClientError> {
+/// Builds a TLS client configuration that trusts the certificates in `ca_file` in addition to the default root CAs.
+pub(super) fn client_config(ca_file: &[u8]) -> Result<ClientConfig, HttpClientError> {
     let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let named = read_bundle(own).map_err(|_| HttpClientError::NoAuthority)?;
-    let named: Vec<_> = named.into_iter().map(|entry| entry.der).collect();
-    let (read, _) = roots.add_parsable_certificates(named.iter().cloned());
-    if read == 0 && !named.is_empty() {
+    let trusted = read_bundle(ca_file).map_err(|_| HttpClientError::NoAuthority)?;
+    let trusted: Vec<_> = trusted.into_iter().map(|entry| entry.der).collect();
+    let (read, _) = roots.add_parsable_certificates(trusted.iter().cloned());
+    if read == 0 && !trusted.is_empty() {
         return Err(HttpClientError::NoAuthority);
     }
     let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
-    let usual = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
-    let usual = usual.map_err(|error| rustls::Error::General(error.to_string()))?;
-    let verifier = Arc::new(StoreCertVerifier { usual, named });
+    let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+    let webpki = webpki.map_err(|error| rustls::Error::General(error.to_string()))?;
+    let verifier = Arc::new(StoreCertVerifier { webpki, trusted });
     let config = config.dangerous();
     Ok(config.with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
 #[derive(Debug)]
 struct StoreCertVerifier {
-    usual: Arc<WebPkiServerVerifier>,
-    named: Vec<CertificateDer<'static>>,
+    webpki: Arc<WebPkiServerVerifier>,
+    trusted: Vec<CertificateDer<'static>>,
 }
 
 impl ServerCertVerifier for StoreCertVerifier {
     fn verify_server_cert(
         &self,
-        shown: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
+        cert: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if !self.named.iter().any(|it| it == shown) {
-            let usual = &self.usual;
-            return usual.verify_server_cert(shown, between, name, ocsp, now);
+        if !self.trusted.iter().any(|it| it == cert) {
+            return self.webpki.verify_server_cert(cert, chain, name, ocsp, now);
         }
         let unread = |_| rustls::Error::from(CertificateError::BadEncoding);
-        let (_, parsed) = parse_x509_certificate(shown).map_err(unread)?;
+        let (_, parsed) = parse_x509_certificate(cert).map_err(unread)?;
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         if parsed.validity().not_after.timestamp() < now {
             return Err(CertificateError::Expired.into());
         }
-        verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
+        verify_server_name(&ParsedCertificate::try_from(cert)?, name)?;
         Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.usual.verify_tls12_signature(message, shown, signed)
+        self.webpki.verify_tls12_signature(message, cert, signed)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.usual.verify_tls13_signature(message, shown, signed)
+        self.webpki.verify_tls13_signature(message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+        self.webpki.supported_verify_schemes()
     }
 }
 
@@ -100,8 +99,7 @@ pub(super) fn find_tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a
         return Some(found);
     }
     // `io::Error::source` skips the wrapped error, so use `get_ref` to reach it.
-    let inside = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-    match inside {
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         Some(inside) => find_tls_error(inside),
         None => find_tls_error(error.source()?),
     }

@@ -15,7 +15,6 @@ use tokio_rustls::TlsAcceptor;
 use super::*;
 use crate::{agent::production_http_client, api::STORE_CA_FILE, error::error_chain};
 
-/// A certificate, and its key.
 type CertificateAndKey = (rcgen::Certificate, KeyPair);
 
 fn self_signed_ca(names: &[&str]) -> CertificateAndKey {
@@ -52,11 +51,9 @@ async fn spawn_tls_store((certificate, key): &CertificateAndKey) -> u16 {
     let acceptor = TlsAcceptor::from(Arc::new(config));
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let Ok(mut stream) = acceptor.accept(stream).await else {
-                continue;
-            };
-            let mut heard = vec![0; 4096];
-            let _ = stream.read(&mut heard).await;
+            let Ok(mut stream) = acceptor.accept(stream).await else { continue };
+            let mut buffer = vec![0; 4096];
+            let _ = stream.read(&mut buffer).await;
             let fine = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
             let _ = stream.write_all(fine).await;
         }
@@ -75,8 +72,8 @@ async fn get_with_ca(url: &str, file: Option<&[u8]>) -> Result<u16, String> {
     let variables = BTreeMap::from([(STORE_CA_FILE.to_owned(), path)]);
     let client = production_http_client(&variables).map_err(|failure| error_chain(&failure))?;
     let request = Request::get(url).body(Bytes::new().into()).expect("a URL");
-    let answer = client.execute(request).await;
-    answer.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
+    let response = client.execute(request).await;
+    response.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
 }
 
 #[tokio::test]
@@ -84,7 +81,7 @@ async fn store_ca_is_parsed_in_any_encoding() {
     let ((own, _), server) = private_ca_and_server();
     let url = format!("https://localhost:{}/backups", spawn_tls_store(&server).await);
     let (pem, other) = (own.pem(), self_signed_ca(&["other"]).0.pem());
-    let ways = [
+    let encodings = [
         pem.clone(),
         pem.replace('\r', "").replace('\n', "\r\n"),
         format!("\u{feff}subject=CN = company\n\n{other}\n{pem}"),
@@ -92,8 +89,8 @@ async fn store_ca_is_parsed_in_any_encoding() {
         pem.lines().collect::<Vec<_>>().join(" "),
         pem.lines().collect::<Vec<_>>().join("\\n"),
     ];
-    for way in ways {
-        assert_eq!(get_with_ca(&url, Some(way.as_bytes())).await, Ok(200), "{way}");
+    for encoding in encodings {
+        assert_eq!(get_with_ca(&url, Some(encoding.as_bytes())).await, Ok(200), "{encoding}");
     }
     assert_eq!(get_with_ca(&url, Some(own.der())).await, Ok(200));
 }
@@ -125,10 +122,10 @@ async fn self_signed_store_certificate_is_trusted_if_in_ca_crt() {
     let server = self_signed_ca(&["localhost"]);
     let port = spawn_tls_store(&server).await;
     let pem = server.0.pem();
-    let ask = async |host: &str| {
+    let get_host = async |host: &str| {
         get_with_ca(&format!("https://{host}:{port}/"), Some(pem.as_bytes())).await
     };
-    assert_eq!(ask("localhost").await, Ok(200));
-    let refused = ask("127.0.0.1").await.unwrap_err();
+    assert_eq!(get_host("localhost").await, Ok(200));
+    let refused = get_host("127.0.0.1").await.unwrap_err();
     assert!(refused.contains("not valid for name"), "{refused}");
 }

@@ -55,22 +55,18 @@ pub struct BackupAttempt {
     pub number: u32,
     /// Name of the member to take the snapshot from.
     pub member: String,
-    /// The destination of the backup.
     pub store: Store,
-    /// Whether the pod only looks up an existing backup in the store, because the EtcdBackup refers to an earlier
-    /// cluster.
+    /// Whether the pod only looks up a stored backup, because the EtcdBackup refers to an earlier cluster.
     pub only_found: bool,
 }
 
 /// The next step in reconciling an EtcdBackup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BackupStep {
-    /// The status to write.
     pub status: EtcdBackupStatus,
     /// A pod to create before the status is written.
     pub start: Option<BackupAttempt>,
-    /// Whether to delete the last attempt's pod after the status is written. Pods of earlier attempts are always
-    /// deleted.
+    /// Whether to delete the last attempt's pod after the status is written. Earlier pods are always deleted.
     pub clean_up: bool,
     /// Names of earlier backups that were pruned from the store.
     pub pruned: Vec<String>,
@@ -146,15 +142,14 @@ pub(crate) fn is_superseded(seen: &ObservedBackup<'_>) -> bool {
         && ids.is_some_and(|(own, now)| own != now)
 }
 
-fn start_failure_reason(trouble: &str) -> BackupWaitReason {
-    match is_missing_etcdutl_error(trouble) {
+fn start_failure_reason(error: &str) -> BackupWaitReason {
+    match is_missing_etcdutl_error(error) {
         true => BackupWaitReason::EtcdutlMissing,
         false => BackupWaitReason::NotStarted,
     }
 }
 
-/// Clears the reason why a pod could not start, once one is running. The error of an earlier attempt stays until one
-/// succeeds.
+/// Clears the reason why a pod could not start, once one runs. An earlier attempt's error stays until one succeeds.
 fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -180,15 +175,13 @@ pub fn blocked_backup_step(
     refused: bool,
     now: Timestamp,
 ) -> BackupStep {
-    let comes_again = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+    let is_scheduled = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
     let status = current_status(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
-    if is_past_retry_timeout(seen, now) && (refused || comes_again) {
+    if is_past_retry_timeout(seen, now) && (refused || is_scheduled) {
         return fail_backup(seen, status);
     }
-    BackupStep::status_only(
-        status,
-        Some(if refused { INITIAL_RETRY_DELAY } else { QUEUED_POLL_INTERVAL }),
-    )
+    let delay = if refused { INITIAL_RETRY_DELAY } else { QUEUED_POLL_INTERVAL };
+    BackupStep::status_only(status, Some(delay))
 }
 
 fn fail_backup(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
@@ -202,40 +195,37 @@ fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
 }
 
 fn is_past_start_timeout(pod: &AgentPod, now: Timestamp) -> bool {
-    let created = pod.created;
-    created.is_some_and(|created| now.duration_since(created) >= POD_START_TIMEOUT)
+    pod.created.is_some_and(|created| now.duration_since(created) >= POD_START_TIMEOUT)
 }
 
 fn handle_pod_success(
     seen: &ObservedBackup<'_>,
     status: EtcdBackupStatus,
-    words: &str,
+    output: &str,
     now: Timestamp,
 ) -> BackupStep {
-    let Ok(AgentOutcome { backup, pruned }) = serde_json::from_str::<AgentOutcome>(words) else {
+    let Ok(AgentOutcome { backup, pruned }) = serde_json::from_str::<AgentOutcome>(output) else {
         let message = format!(
             "the backup pod succeeded, but its termination message is not a backup result: \
-             {words:?}"
+             {output:?}"
         );
         let status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
-        return BackupStep::status_only(
-            EtcdBackupStatus { phase: BackupPhase::Failed, ..status },
-            None,
-        );
+        let status = EtcdBackupStatus { phase: BackupPhase::Failed, ..status };
+        return BackupStep::status_only(status, None);
     };
     let store = status.store.clone().unwrap_or_default();
     // The store already had the backup: the EtcdBackup was recreated without its status, or its name was reused.
     let created = seen.backup.creation_timestamp().map(|it| it.0);
-    let was_there = created.is_some_and(|created| backup.time < created);
+    let existed = created.is_some_and(|created| backup.time < created);
     let message = format!(
         "the store already has a backup of this name, taken at {}: to take a new one, create an \
          EtcdBackup with another name",
         backup.time
     );
-    let completed = if was_there { backup.time } else { now };
+    let completed = if existed { backup.time } else { now };
     let status = EtcdBackupStatus {
         phase: BackupPhase::Completed,
-        message: Some(message).filter(|_| was_there),
+        message: Some(message).filter(|_| existed),
         reason: None,
         location: Some(store.url(&backup.path)),
         cluster: Some(backup.cluster),
@@ -264,10 +254,8 @@ fn handle_pod_failure(
     let message = format!("attempt {} failed: {why}", status.attempts);
     let reason =
         reason.or(is_missing_etcdutl_error(why).then_some(BackupWaitReason::EtcdutlMissing));
-    let status = status.with_wait_reason(
-        reason.unwrap_or_else(|| legacy_messages::backup_wait_reason(&message)),
-        message,
-    );
+    let reason = reason.unwrap_or_else(|| legacy_messages::backup_wait_reason(&message));
+    let status = status.with_wait_reason(reason, message);
     if is_past_retry_timeout(seen, now) {
         return fail_backup(seen, status);
     }

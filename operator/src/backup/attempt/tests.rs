@@ -84,7 +84,7 @@ fn an_invalid_store_blocks_the_backup() {
     let mut cluster = cluster();
     let bucket = json!({"s3": {"bucket": "b", "endpoint": {"host": "minio"}}});
     cluster.spec = serde_json::from_value(json!({"backup": {"store": bucket}})).expect("a spec");
-    let begins = |backup: &EtcdBackup| {
+    let try_start = |backup: &EtcdBackup| {
         let seen = ObservedBackup {
             backup,
             cluster: Some(&cluster),
@@ -96,21 +96,19 @@ fn an_invalid_store_blocks_the_backup() {
         (step.start.is_some(), step.status.message.unwrap_or_default())
     };
     let mut backup = backup(json!({}));
-    let (begun, told) = begins(&backup);
-    assert!(!begun && told.contains("spec.backup.store.s3.endpoint"), "{told}");
+    let (started, message) = try_start(&backup);
+    assert!(!started && message.contains("spec.backup.store.s3.endpoint"), "{message}");
     let own = json!({"clusterRef": {"name": "demo"}, "store": {"volume": {"claimName": "b"}}});
     backup.spec = serde_json::from_value(own).expect("a spec");
-    assert!(begins(&backup).0, "the backup has its own store");
+    assert!(try_start(&backup).0, "the backup has its own store");
 }
 
 #[test]
 fn a_failed_pod_is_retried_with_backoff_until_the_timeout() {
     let running = json!({"phase": "Running", "attempts": 4});
     let soon = decide(running.clone(), failed_pod_state(10), 11);
-    assert_eq!(
-        (soon.start, soon.status.message.as_deref()),
-        (None, Some("attempt 4 failed: no bucket"))
-    );
+    assert_eq!(soon.start, None);
+    assert_eq!(soon.status.message.as_deref(), Some("attempt 4 failed: no bucket"));
     assert!(decide(running.clone(), failed_pod_state(10), 12).start.is_some());
     let late = decide(running, failed_pod_state(10), 60);
     assert_eq!((late.status.phase, late.again), (BackupPhase::Failed, None));
@@ -159,17 +157,17 @@ fn a_rejected_pod_is_reported_and_times_out() {
             blocked_backup_step(seen, "exceeded quota".to_owned(), true, at(minute))
         })
     };
-    let told = refused(1);
-    assert_eq!(told.status.message.as_deref(), Some("exceeded quota"));
-    assert_eq!(told.status.phase, BackupPhase::Pending);
-    assert!(told.again.is_some());
+    let rejected = refused(1);
+    assert_eq!(rejected.status.message.as_deref(), Some("exceeded quota"));
+    assert_eq!(rejected.status.phase, BackupPhase::Pending);
+    assert!(rejected.again.is_some());
     assert_eq!(refused(60).status.phase, BackupPhase::Failed);
     // A backup that is queued behind others does not time out.
     let waits = with_observed_backup(&backup, None, &id, |seen| {
         blocked_backup_step(seen, "after b2".to_owned(), false, at(90))
     });
     assert_eq!(waits.status.phase, BackupPhase::Pending);
-    assert!(waits.again < told.again, "the other backup may end within seconds");
+    assert!(waits.again < rejected.again, "the other backup may end within seconds");
 }
 
 #[test]
@@ -187,12 +185,12 @@ fn a_copy_from_another_cluster_is_only_looked_up() {
 
 #[test]
 fn a_backup_fails_if_the_cluster_id_changes() {
-    let asked = backup(json!({"phase": "Pending", "clusterID": "c1"}));
+    let pending = backup(json!({"phase": "Pending", "clusterID": "c1"}));
     let other = "c2".to_owned();
-    let step = with_observed_backup(&asked, None, &other, |seen| next_backup_step(seen, at(1)));
+    let step = with_observed_backup(&pending, None, &other, |seen| next_backup_step(seen, at(1)));
     assert_eq!((step.status.phase, step.start), (BackupPhase::Failed, None));
-    let noted = decide(json!({}), None, 1).status.cluster_id;
-    assert_eq!(noted.as_deref(), Some("c1"));
+    let recorded = decide(json!({}), None, 1).status.cluster_id;
+    assert_eq!(recorded.as_deref(), Some("c1"));
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Workload identity for backup stores without static keys: reads the settings that AWS and Azure inject for a
 //! ServiceAccount, and exchanges the ServiceAccount's token with Google.
 //!
-//! Invariants: only the pod's identity is used. The node's identity is never requested, because it may have permissions
-//! that the user lacks.
+//! Invariants: only the pod's identity is requested, never the node's, which may have permissions that the user lacks.
 
 use std::{fs, sync::Arc, time::Duration};
 
@@ -25,8 +24,7 @@ use tokio::{
 use super::{StoreError, required_env_var};
 use crate::agent::AgentContext;
 
-/// The environment variables that AWS injects into a pod: one set for IAM roles for service accounts (IRSA), and one
-/// for EKS Pod Identity.
+/// The variables that AWS injects into a pod for IAM roles for service accounts (IRSA), and for EKS Pod Identity.
 const AWS_IDENTITY_ENV_VARS: &[&[(&str, AmazonS3ConfigKey)]] = &[
     &[
         ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
@@ -57,15 +55,12 @@ pub(super) fn with_aws_workload_identity(
     bucket_region: &str,
     context: &AgentContext,
 ) -> Result<AmazonS3Builder, StoreError> {
-    let is_there = |(variable, _): &(&'static str, _)| required_env_var(context, variable).is_ok();
-    let found = AWS_IDENTITY_ENV_VARS.iter().find(|all| all.iter().all(is_there));
-    for (variable, key) in found
-        .ok_or(StoreError::NoIdentity(
-            "AWS: add the annotation eks.amazonaws.com/role-arn to it, or create an EKS Pod \
-         Identity association",
-        ))?
-        .iter()
-    {
+    let is_set = |(variable, _): &(&'static str, _)| required_env_var(context, variable).is_ok();
+    let found = AWS_IDENTITY_ENV_VARS.iter().find(|all| all.iter().all(is_set));
+    let missing = StoreError::NoIdentity(
+        "AWS: add the annotation eks.amazonaws.com/role-arn to it, or create an EKS Pod Identity association",
+    );
+    for (variable, key) in *found.ok_or(missing)? {
         builder = builder.with_config(*key, required_env_var(context, variable)?);
     }
     // Use STS in the pod's region, which the cluster can reach; the bucket may be in another region.
@@ -74,12 +69,10 @@ pub(super) fn with_aws_workload_identity(
         Ok(url) => url.to_owned(),
         Err(_) => format!("https://sts.{region}.{}", aws_domain(region)),
     };
-    builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, url);
-    Ok(builder)
+    Ok(builder.with_config(AmazonS3ConfigKey::StsEndpoint, url))
 }
 
-/// The domains of Azure Blob Storage. Only these may receive the bearer token, which grants all of the pod's
-/// permissions.
+/// Only these domains may receive the bearer token, which grants all of the pod's permissions.
 const AZURE_BLOB_DOMAINS: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
@@ -118,6 +111,8 @@ const GOOGLE_OAUTH_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform
 /// A token is refreshed this long before it expires. If the refresh fails, the old token is used until it expires.
 const TOKEN_REFRESH_MARGIN: Duration = Duration::from_secs(300);
 
+type ExpiringToken = (Arc<GcpCredential>, Instant);
+
 /// A credential provider that exchanges a ServiceAccount token for a Google access token, and caches the result.
 pub(super) struct GoogleTokenProvider {
     http: HttpClient,
@@ -125,7 +120,7 @@ pub(super) struct GoogleTokenProvider {
     audience: String,
     token_file: String,
     retries: RetryConfig,
-    latest: Mutex<Option<(Arc<GcpCredential>, Instant)>>,
+    latest: Mutex<Option<ExpiringToken>>,
 }
 
 impl std::fmt::Debug for GoogleTokenProvider {
@@ -178,9 +173,7 @@ impl GoogleTokenProvider {
     }
 
     /// Retries transient failures for as long as requests to the store are retried.
-    async fn exchange_with_retries(
-        &self,
-    ) -> Result<(Arc<GcpCredential>, Instant), TokenExchangeError> {
+    async fn exchange_with_retries(&self) -> Result<ExpiringToken, TokenExchangeError> {
         let RetryConfig { backoff, retry_timeout, .. } = &self.retries;
         let (start, mut delay) = (Instant::now(), backoff.init_backoff);
         loop {
@@ -194,11 +187,11 @@ impl GoogleTokenProvider {
         }
     }
 
-    async fn exchange_token(&self) -> Result<(Arc<GcpCredential>, Instant), TokenExchangeError> {
+    async fn exchange_token(&self) -> Result<ExpiringToken, TokenExchangeError> {
         let file = &self.token_file;
         let token = fs::read_to_string(file)
             .map_err(|error| TokenExchangeError::NoToken(file.clone(), error))?;
-        let asked = json!({
+        let payload = json!({
             "grantType": "urn:ietf:params:oauth:grant-type:token-exchange",
             "requestedTokenType": "urn:ietf:params:oauth:token-type:access_token",
             "subjectTokenType": "urn:ietf:params:oauth:token-type:jwt",
@@ -208,18 +201,18 @@ impl GoogleTokenProvider {
         });
         let request = Request::builder().method(Method::POST).uri(GOOGLE_STS_URL);
         let request = request.header(CONTENT_TYPE, "application/json");
-        let asked_at = Instant::now();
-        let answer = self.http.execute(request.body(asked.to_string().into())?).await?;
-        let status = answer.status();
-        let answer = answer.into_body().bytes().await?;
-        let told =
-            || TokenExchangeError::Refused(status, String::from_utf8_lossy(&answer).into_owned());
+        let sent_at = Instant::now();
+        let response = self.http.execute(request.body(payload.to_string().into())?).await?;
+        let status = response.status();
+        let response = response.into_body().bytes().await?;
+        let rejection =
+            || TokenExchangeError::Refused(status, String::from_utf8_lossy(&response).into_owned());
         if !status.is_success() {
-            return Err(told());
+            return Err(rejection());
         }
-        let read: TokenResponse = serde_json::from_slice(&answer).map_err(|_| told())?;
+        let read: TokenResponse = serde_json::from_slice(&response).map_err(|_| rejection())?;
         let credential = GcpCredential { bearer: read.access_token };
-        Ok((Arc::new(credential), asked_at + Duration::from_secs(read.expires_in)))
+        Ok((Arc::new(credential), sent_at + Duration::from_secs(read.expires_in)))
     }
 }
 
@@ -230,9 +223,9 @@ impl CredentialProvider for GoogleTokenProvider {
     async fn get_credential(&self) -> object_store::Result<Arc<GcpCredential>> {
         let mut latest = self.latest.lock().await;
         let now = Instant::now();
-        let old = latest.clone().filter(|(_, ends)| *ends > now);
-        if let Some((token, ends)) = &old
-            && *ends > now + TOKEN_REFRESH_MARGIN
+        let old = latest.clone().filter(|(_, expiry)| *expiry > now);
+        if let Some((token, expiry)) = &old
+            && *expiry > now + TOKEN_REFRESH_MARGIN
         {
             return Ok(Arc::clone(token));
         }

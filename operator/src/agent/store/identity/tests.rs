@@ -1,11 +1,7 @@
 //! Tests of the requests that an agent sends to each cloud provider when it uses workload identity.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Mutex as Lock,
-};
+use std::{collections::VecDeque, sync::Mutex as Lock};
 
-use futures::FutureExt;
 use http::{Response, StatusCode};
 use object_store::{
     client::{HttpError, HttpRequest, HttpResponse, HttpService},
@@ -15,9 +11,8 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    agent::{retry::retry_config, store::open_store},
+    agent::{fixtures::agent_context, retry::retry_config, store::open_store},
     api::Store,
-    backend::{SystemClock, TcpDial},
     error::error_chain,
 };
 
@@ -27,8 +22,8 @@ type RecordedRequests = Vec<(String, String, String)>;
 /// A fake cloud API that returns its responses in order and then repeats the last one.
 #[derive(Debug)]
 struct FakeCloud {
-    answers: Lock<VecDeque<(StatusCode, &'static str)>>,
-    heard: Arc<Lock<RecordedRequests>>,
+    responses: Lock<VecDeque<(StatusCode, &'static str)>>,
+    sent: Arc<Lock<RecordedRequests>>,
 }
 
 #[async_trait]
@@ -36,51 +31,46 @@ impl HttpService for FakeCloud {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let authorization = request.headers().get("authorization");
         let authorization = authorization.and_then(|it| it.to_str().ok()).unwrap_or_default();
-        let said = request.body().as_bytes().map(|it| String::from_utf8_lossy(it).into_owned());
+        let payload = request.body().as_bytes().map(|it| String::from_utf8_lossy(it).into_owned());
         let request =
-            (request.uri().to_string(), authorization.to_owned(), said.unwrap_or_default());
-        self.heard.lock().expect("a list").push(request);
-        let mut answers = self.answers.lock().expect("a list");
-        let next = if answers.len() > 1 { answers.pop_front() } else { answers.front().copied() };
+            (request.uri().to_string(), authorization.to_owned(), payload.unwrap_or_default());
+        self.sent.lock().expect("a list").push(request);
+        let mut responses = self.responses.lock().expect("a list");
+        let next =
+            if responses.len() > 1 { responses.pop_front() } else { responses.front().copied() };
         let (status, body) = next.expect("an answer");
         Ok(Response::builder().status(status).body(body.to_owned().into()).expect("an answer"))
     }
 }
 
-fn fake_cloud(answers: &[(StatusCode, &'static str)]) -> (HttpClient, Arc<Lock<RecordedRequests>>) {
-    let heard = Arc::<Lock<RecordedRequests>>::default();
-    let answers = Lock::new(answers.iter().copied().collect());
-    (HttpClient::new(FakeCloud { answers, heard: Arc::clone(&heard) }), heard)
+fn fake_cloud(
+    responses: &[(StatusCode, &'static str)],
+) -> (HttpClient, Arc<Lock<RecordedRequests>>) {
+    let sent = Arc::<Lock<RecordedRequests>>::default();
+    let responses = Lock::new(responses.iter().copied().collect());
+    (HttpClient::new(FakeCloud { responses, sent: Arc::clone(&sent) }), sent)
 }
 
 /// Opens `store` with these environment variables, and returns the result and the recorded requests. The value `TOKEN`
 /// is replaced with the path of a token file.
-async fn open_with_fake_cloud(
+async fn try_open(
     store: Value,
     variables: &[(&str, &str)],
-    answers: &[(StatusCode, &'static str)],
+    responses: &[(StatusCode, &'static str)],
 ) -> (Result<(), String>, RecordedRequests) {
     let folder = tempfile::tempdir().expect("a folder");
     let token = folder.path().join("token");
     fs::write(&token, "of-kubernetes").expect("a file");
     let token = token.display().to_string();
-    let (http, heard) = fake_cloud(answers);
+    let (http, sent) = fake_cloud(responses);
     let variables = variables.iter().map(|(name, value)| {
         ((*name).to_owned(), if *value == "TOKEN" { token.clone() } else { (*value).to_owned() })
     });
-    let context = AgentContext {
-        etcd: Arc::new(TcpDial),
-        http,
-        folder: Arc::new(|_| unreachable!("there is no volume")),
-        variables: variables.collect::<BTreeMap<_, _>>(),
-        clock: Arc::new(SystemClock),
-        serve: Arc::new(crate::agent::start_http_server),
-        stop: std::future::pending().boxed().shared(),
-    };
+    let context = agent_context(http, variables.collect());
     let store: Store = serde_json::from_value(store).expect("a store");
     let outcome = open_store(&store, &Path::from("shop/demo/u1"), &context).await;
-    let heard = std::mem::take(&mut *heard.lock().expect("a list"));
-    (outcome.map(drop).map_err(|failed| error_chain(&failed)), heard)
+    let sent = std::mem::take(&mut *sent.lock().expect("a list"));
+    (outcome.map(drop).map_err(|failed| error_chain(&failed)), sent)
 }
 
 const AWS_STS_RESPONSE: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
@@ -103,17 +93,16 @@ async fn aws_credentials_come_from_irsa_or_pod_identity() {
         (CREDENTIALS_URI_ENV_VAR, "http://169.254.170.23/v1/credentials"),
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "TOKEN"),
     ];
-    for (region, variables, answer, asked) in [
+    for (region, variables, response, request) in [
         ("eu-west-1", IRSA_ENV_VARS, AWS_STS_RESPONSE, "https://sts.eu-west-1.amazonaws.com/"),
         ("cn-north-1", IRSA_ENV_VARS, AWS_STS_RESPONSE, "https://sts.cn-north-1.amazonaws.com.cn/"),
         ("eu-west-1", pod, EKS_CREDENTIALS_RESPONSE, "http://169.254.170.23/v1/credentials"),
     ] {
-        let answers = [(StatusCode::OK, answer), EMPTY_LISTING];
-        let (outcome, heard) =
-            open_with_fake_cloud(s3_store_spec(region), &variables, &answers).await;
+        let responses = [(StatusCode::OK, response), EMPTY_LISTING];
+        let (outcome, sent) = try_open(s3_store_spec(region), &variables, &responses).await;
         assert_eq!(outcome, Ok(()));
-        assert!(heard[0].0.starts_with(asked), "{heard:?}");
-        assert!(heard[1].1.contains("Credential=ASIA/"), "{heard:?}");
+        assert!(sent[0].0.starts_with(request), "{sent:?}");
+        assert!(sent[1].1.contains("Credential=ASIA/"), "{sent:?}");
     }
 }
 
@@ -132,10 +121,10 @@ async fn no_request_is_sent_without_a_workload_identity() {
         (azure(json!({"endpoint": "https://example.org/a"})), vec![], "remove endpoint"),
         (google, vec![(crate::api::STORE_TOKEN_FILE, "TOKEN")], "no workload identity for Google"),
     ] {
-        let (outcome, heard) = open_with_fake_cloud(store, &variables, &[EMPTY_LISTING]).await;
-        let told = outcome.expect_err("the pod has no identity");
-        assert!(told.contains(expected), "{told}");
-        assert_eq!(heard, []);
+        let (outcome, sent) = try_open(store, &variables, &[EMPTY_LISTING]).await;
+        let message = outcome.expect_err("the pod has no identity");
+        assert!(message.contains(expected), "{message}");
+        assert_eq!(sent, []);
     }
 }
 
@@ -143,11 +132,11 @@ async fn no_request_is_sent_without_a_workload_identity() {
 async fn sts_denial_is_not_reported_as_a_store_error() {
     let refused =
         "<Code>AccessDenied</Code> Not authorized to perform sts:AssumeRoleWithWebIdentity";
-    let answers = [(StatusCode::FORBIDDEN, refused)];
-    let (outcome, _) =
-        open_with_fake_cloud(s3_store_spec("eu-west-1"), &IRSA_ENV_VARS, &answers).await;
-    let told = outcome.expect_err("STS denies access");
-    assert!(told.starts_with("failed to get credentials for the store's ServiceAccount"), "{told}");
+    let responses = [(StatusCode::FORBIDDEN, refused)];
+    let (outcome, _) = try_open(s3_store_spec("eu-west-1"), &IRSA_ENV_VARS, &responses).await;
+    let message = outcome.expect_err("STS denies access");
+    let expected = "failed to get credentials for the store's ServiceAccount";
+    assert!(message.starts_with(expected), "{message}");
 }
 
 #[tokio::test]
@@ -162,12 +151,12 @@ async fn azure_token_request_uses_the_injected_variables() {
     ];
     let token = r#"{"access_token": "of-azure", "expires_in": 3600, "token_type": "Bearer"}"#;
     let none = "<EnumerationResults><Blobs></Blobs></EnumerationResults>";
-    let answers = [(StatusCode::OK, token), (StatusCode::OK, none)];
-    let (outcome, heard) = open_with_fake_cloud(store, &variables, &answers).await;
+    let responses = [(StatusCode::OK, token), (StatusCode::OK, none)];
+    let (outcome, sent) = try_open(store, &variables, &responses).await;
     assert_eq!(outcome, Ok(()));
-    assert_eq!(heard[0].0, "https://login.microsoftonline.com/tenant/oauth2/v2.0/token");
-    assert!(heard[1].0.starts_with("https://a.blob.core.windows.net/c"), "{heard:?}");
-    assert_eq!(heard[1].1, "Bearer of-azure");
+    assert_eq!(sent[0].0, "https://login.microsoftonline.com/tenant/oauth2/v2.0/token");
+    assert!(sent[1].0.starts_with("https://a.blob.core.windows.net/c"), "{sent:?}");
+    assert_eq!(sent[1].1, "Bearer of-azure");
 }
 
 const GOOGLE_TOKEN_RESPONSES: [&str; 2] = [
@@ -181,16 +170,16 @@ async fn google_exchanges_the_service_account_token() {
     let store = json!({"gcs": {
         "bucket": "b", "serviceAccountName": "backups", "workloadIdentityProvider": cluster,
     }});
-    let answers = [(StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
+    let responses = [(StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
     let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
-    let (outcome, heard) = open_with_fake_cloud(store, &variables, &answers).await;
+    let (outcome, sent) = try_open(store, &variables, &responses).await;
     assert_eq!(outcome, Ok(()));
-    assert_eq!(heard[0].0, GOOGLE_STS_URL);
-    let asked: Value = serde_json::from_str(&heard[0].2).expect("JSON");
-    assert_eq!(asked["subjectToken"], "of-kubernetes");
-    let audience = asked["audience"].as_str().unwrap_or_default();
+    assert_eq!(sent[0].0, GOOGLE_STS_URL);
+    let request: Value = serde_json::from_str(&sent[0].2).expect("JSON");
+    assert_eq!(request["subjectToken"], "of-kubernetes");
+    let audience = request["audience"].as_str().unwrap_or_default();
     assert!(audience.starts_with("identitynamespace:shop.svc.id.goog:https://"), "{audience}");
-    assert_eq!(heard[1].1, "Bearer first");
+    assert_eq!(sent[1].1, "Bearer first");
 }
 
 #[tokio::test(start_paused = true)]
@@ -200,21 +189,17 @@ async fn token_is_refreshed_before_it_expires() {
     fs::write(&token, "of-kubernetes").expect("a file");
     let failed = (StatusCode::SERVICE_UNAVAILABLE, "later");
     let [first, second] = GOOGLE_TOKEN_RESPONSES.map(|it| (StatusCode::OK, it));
-    let (http, heard) = fake_cloud(&[first, failed, second, failed]);
-    let exchanged = GoogleTokenProvider::new(
-        http,
-        "a".to_owned(),
-        token.display().to_string(),
-        retry_config(Duration::ZERO),
-    );
+    let (http, sent) = fake_cloud(&[first, failed, second, failed]);
+    let (token, retries) = (token.display().to_string(), retry_config(Duration::ZERO));
+    let provider = GoogleTokenProvider::new(http, "a".to_owned(), token, retries);
     let mut given = Vec::new();
     for minutes in [0, 54, 2, 1, 54, 6] {
         tokio::time::advance(Duration::from_secs(60 * minutes)).await;
-        let credential = exchanged.get_credential().await;
+        let credential = provider.get_credential().await;
         given.push(credential.map_or_else(|_| "none".to_owned(), |it| it.bearer.clone()));
     }
     assert_eq!(given, ["first", "first", "first", "second", "second", "none"]);
-    assert_eq!(heard.lock().expect("a list").len(), 4);
+    assert_eq!(sent.lock().expect("a list").len(), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -226,13 +211,12 @@ async fn only_transient_failures_of_the_token_exchange_are_retried() {
     let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
     let unavailable = (StatusCode::SERVICE_UNAVAILABLE, "later");
     let throttled = (StatusCode::TOO_MANY_REQUESTS, "later");
-    let answers =
+    let responses =
         [unavailable, throttled, (StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
-    assert_eq!(open_with_fake_cloud(store.clone(), &variables, &answers).await.0, Ok(()));
-    let (outcome, _) = open_with_fake_cloud(store.clone(), &variables, &[unavailable]).await;
+    assert_eq!(try_open(store.clone(), &variables, &responses).await.0, Ok(()));
+    let (outcome, _) = try_open(store.clone(), &variables, &[unavailable]).await;
     assert!(outcome.is_err_and(|error| error.contains("503")));
-    let (outcome, requests) =
-        open_with_fake_cloud(store, &variables, &[(StatusCode::BAD_REQUEST, "no")]).await;
+    let (outcome, requests) = try_open(store, &variables, &[(StatusCode::BAD_REQUEST, "no")]).await;
     assert!(outcome.is_err());
     assert_eq!(requests.len(), 1);
 }
