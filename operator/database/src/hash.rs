@@ -42,7 +42,6 @@ impl Default for KeyHasher {
 }
 
 impl KeyHasher {
-    /// Adds a row to the hash.
     pub fn add(&mut self, row: &Row) {
         self.0.update(&row.key);
         self.0.update(&row.value);
@@ -57,21 +56,18 @@ impl KeyHasher {
 }
 
 /// Computes the `HashKV` result of a database.
-///
-/// # Errors
-/// See [`ReadError`].
 pub async fn hash_kv(database: &Database) -> Result<KeyHash, ReadError> {
     hash_kv_with_limit(database, MAX_KEYS_IN_MEMORY).await
 }
 
-async fn hash_kv_with_limit(database: &Database, at_once: usize) -> Result<KeyHash, ReadError> {
+async fn hash_kv_with_limit(database: &Database, max_keys: usize) -> Result<KeyHash, ReadError> {
     let compacted = DatabaseMetadata::read(database).await?.compacted;
     let mut kept = RetainedVersions::default();
     if compacted > 0 {
-        kept = RetainedVersions::scan(database, compacted, i64::MAX, at_once).await?;
+        kept = RetainedVersions::scan(database, compacted, i64::MAX, max_keys).await?;
         if kept.is_empty {
             // If no live key remains, etcd hashes every row that the compaction left.
-            kept = RetainedVersions::scan(database, compacted, compacted, at_once).await?;
+            kept = RetainedVersions::scan(database, compacted, compacted, max_keys).await?;
         }
     }
     let (mut hasher, mut revision) = (KeyHasher::default(), 1.max(compacted));
@@ -113,18 +109,18 @@ impl RetainedVersions {
     }
 
     /// Finds the versions up to `compacted` that are current at `revision`. Each pass over the file covers a range of
-    /// key hashes with at most `at_once` keys.
+    /// key hashes with at most `max_keys` keys.
     async fn scan(
         database: &Database,
         compacted: i64,
         revision: i64,
-        at_once: usize,
+        max_keys: usize,
     ) -> Result<Self, ReadError> {
         let mut kept = Self { bits: Vec::new(), is_empty: true };
         let mut from = 0;
         loop {
             let mut until = u64::MAX;
-            let mut living: BTreeMap<u64, u64> = BTreeMap::new();
+            let mut live: BTreeMap<u64, u64> = BTreeMap::new();
             let (mut rows, mut number) = (database.rows_in_bucket(KEY_BUCKET).await?, 0);
             while let Some(row) = rows.next().await? {
                 let at = Revision::from_bytes(&row.key)?;
@@ -135,7 +131,7 @@ impl RetainedVersions {
                 if (from..=until).contains(&key) {
                     let this = if at.main > compacted { AFTER_COMPACTION } else { number };
                     let before =
-                        if at.is_deletion { living.remove(&key) } else { living.insert(key, this) };
+                        if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
                     if let Some(before) = before.filter(|it| *it != AFTER_COMPACTION) {
                         kept.set(before, false);
                     }
@@ -143,13 +139,13 @@ impl RetainedVersions {
                         kept.set(this, true);
                     }
                 }
-                while living.len() > at_once && until > from {
+                while live.len() > max_keys && until > from {
                     until = from + (until - from) / 2;
-                    living.split_off(&(until + 1));
+                    live.split_off(&(until + 1));
                 }
                 number += 1;
             }
-            kept.is_empty &= living.is_empty();
+            kept.is_empty &= live.is_empty();
             if until == u64::MAX {
                 return Ok(kept);
             }

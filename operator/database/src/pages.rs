@@ -128,11 +128,11 @@ pub(super) struct MetaPage {
 impl MetaPage {
     /// Decodes a meta record. Returns `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let is_sound = u32_at(bytes, 0)? == MAGIC
+        let is_valid = u32_at(bytes, 0)? == MAGIC
             && u32_at(bytes, 4)? == FORMAT_VERSION
             && u64_at(bytes, 56)? == checksum(&bytes[..56]);
         let page_size = u32_at(bytes, 8)?;
-        (is_sound && page_size.is_power_of_two() && page_size >= 512).then_some(Self {
+        (is_valid && page_size.is_power_of_two() && page_size >= 512).then_some(Self {
             page_size,
             page: u64_at(bytes, 16)?,
             pages: u64_at(bytes, 40)?,

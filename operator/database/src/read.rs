@@ -40,9 +40,6 @@ pub struct Bucket {
 
 impl Database {
     /// Opens a database file. Data after the last page, such as a snapshot's checksum, is ignored.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn open(folder: &Arc<dyn ObjectStore>, file: &Path) -> Result<Self, ReadError> {
         let size = folder.head(file).await?.size;
         let mut found: Option<MetaPage> = None;
@@ -58,12 +55,8 @@ impl Database {
             let root = root.filter(|it| page == 0 || u64::from(it.page_size) == page);
             found = found.into_iter().chain(root).max_by_key(|it| it.transaction);
         }
-        Ok(Self {
-            folder: Arc::clone(folder),
-            file: file.clone(),
-            size,
-            root: found.ok_or(ReadError::Unknown)?,
-        })
+        let root = found.ok_or(ReadError::Unknown)?;
+        Ok(Self { folder: Arc::clone(folder), file: file.clone(), size, root })
     }
 
     /// Returns the page size in bytes.
@@ -73,9 +66,6 @@ impl Database {
     }
 
     /// Returns all buckets, sorted by name.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
         let mut rows = self.cursor_at(self.read_page(self.root.page).await?);
         let mut found = Vec::new();
@@ -86,19 +76,13 @@ impl Database {
             if found.len() == MAX_BUCKETS {
                 return Err(damaged("has too many buckets"));
             }
-            found.push(Bucket {
-                name: row.key,
-                page,
-                inline: row.value.slice(16.min(row.value.len())..),
-            });
+            let inline = row.value.slice(16.min(row.value.len())..);
+            found.push(Bucket { name: row.key, page, inline });
         }
         Ok(found)
     }
 
     /// Returns a cursor over the rows of a bucket.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn rows(&self, bucket: &Bucket) -> Result<RowCursor<'_>, ReadError> {
         let page = match bucket.page {
             0 => Page::new(0, bucket.inline.clone())?,
@@ -108,9 +92,6 @@ impl Database {
     }
 
     /// Returns a cursor over the rows of the named bucket. It is empty if the bucket does not exist.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn rows_in_bucket(&self, name: &str) -> Result<RowCursor<'_>, ReadError> {
         let buckets = self.buckets().await?;
         match buckets.iter().find(|it| it.name == name.as_bytes()) {
@@ -120,18 +101,15 @@ impl Database {
     }
 
     fn cursor_at(&self, page: Page) -> RowCursor<'_> {
-        RowCursor {
-            database: self,
-            levels: vec![CursorLevel { page, next: 0, ahead: VecDeque::new() }],
-            last: None,
-        }
+        let levels = vec![CursorLevel { page, next: 0, ahead: VecDeque::new() }];
+        RowCursor { database: self, levels, last: None }
     }
 
     fn byte_range(&self, page: u64, pages: u64) -> Result<Range<u64>, ReadError> {
         let size = u64::from(self.root.page_size);
         let end = page.checked_add(pages).and_then(|it| it.checked_mul(size));
-        let is_there = page >= 2 && end.is_some_and(|end| end <= self.size);
-        if !is_there {
+        let is_in_file = page >= 2 && end.is_some_and(|end| end <= self.size);
+        if !is_in_file {
             return Err(ReadError::Page(page, "is out of range"));
         }
         Ok(page * size..(page + pages) * size)
@@ -176,26 +154,17 @@ struct CursorLevel {
 
 impl RowCursor<'_> {
     /// Returns the next row, or `None` at the end of the bucket.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
-        let step = self.next_entry().await?;
-        let Some((row, is_bucket)) = step else {
-            return Ok(None);
-        };
-        if is_bucket {
-            return Err(ReadError::Page(0, "has a nested bucket"));
+        match self.next_entry().await? {
+            Some((_, true)) => Err(ReadError::Page(0, "has a nested bucket")),
+            entry => Ok(entry.map(|(row, _)| row)),
         }
-        Ok(Some(row))
     }
 
     async fn next_entry(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
         loop {
             let depth = self.levels.len();
-            let Some(level) = self.levels.last_mut() else {
-                return Ok(None);
-            };
+            let Some(level) = self.levels.last_mut() else { return Ok(None) };
             if level.next == level.page.count {
                 self.levels.pop();
             } else if level.page.is_leaf {
@@ -209,10 +178,8 @@ impl RowCursor<'_> {
             } else {
                 let page = level.next_child_page(self.database).await?;
                 if depth == MAX_TREE_DEPTH || page.count == 0 {
-                    return Err(ReadError::Page(
-                        0,
-                        "has an empty child page or too many levels below it",
-                    ));
+                    let what = "has an empty child page or too many levels below it";
+                    return Err(ReadError::Page(0, what));
                 }
                 self.levels.push(CursorLevel { page, next: 0, ahead: VecDeque::new() });
             }
@@ -221,11 +188,10 @@ impl RowCursor<'_> {
 }
 
 impl CursorLevel {
-    /// Reads the next child page of this branch page.
     async fn next_child_page(&mut self, database: &Database) -> Result<Page, ReadError> {
         if self.ahead.is_empty() {
-            let at_once = (READ_AHEAD_BYTES / u64::from(database.root.page_size)).max(1);
-            let until = self.page.count.min(self.next.saturating_add(at_once as usize));
+            let batch = (READ_AHEAD_BYTES / u64::from(database.root.page_size)).max(1);
+            let until = self.page.count.min(self.next.saturating_add(batch as usize));
             let ranges = (self.next..until)
                 .map(|at| database.byte_range(self.page.child_page_number(at)?, 1));
             let ranges = ranges.collect::<Result<Vec<_>, _>>()?;
@@ -234,8 +200,7 @@ impl CursorLevel {
         }
         let page = self.page.child_page_number(self.next)?;
         self.next += 1;
-        let first = self.ahead.pop_front();
-        let first = first.ok_or(ReadError::Page(page, "is missing"))?;
+        let first = self.ahead.pop_front().ok_or(ReadError::Page(page, "is missing"))?;
         database.read_with_overflow(page, first).await
     }
 }

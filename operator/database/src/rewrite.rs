@@ -1,5 +1,4 @@
-//! Rewrites a database for a restore: rolls it back to a revision, replays later writes, and raises the starting
-//! revision.
+//! Rewrites a database for a restore: rolls it back, replays later writes, and raises the starting revision.
 //!
 //! Invariants: the source is not modified. The output is a complete snapshot with etcd's trailing checksum. The source
 //! is copied twice, because the meta pages come first in the output but are known only at the end.
@@ -42,8 +41,7 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// When replaying later writes, drop superseded versions up to this revision. With `begin_at`, all of them are
-    /// dropped.
+    /// When replaying later writes, drop superseded versions up to this revision. `begin_at` drops them all.
     pub compact: Option<i64>,
 }
 
@@ -56,8 +54,7 @@ pub enum ReplayEntry {
     Lease(Lease),
 }
 
-/// Opens a stream of the changes made after a snapshot. It is called once per pass. Revisions that the snapshot already
-/// has are skipped.
+/// Opens a stream of the changes after a snapshot, once per pass. Revisions that the snapshot has are skipped.
 pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync
@@ -72,7 +69,6 @@ pub enum RewriteError {
     /// The target revision is outside the available history.
     #[error("revision {wanted} is not available: the backup has revisions {first} to {last}")]
     NotThere {
-        /// The requested revision.
         wanted: i64,
         /// The oldest available revision.
         first: i64,
@@ -100,9 +96,6 @@ pub struct RewriteOutcome {
 }
 
 /// Writes a modified copy of a database to `file`.
-///
-/// # Errors
-/// See [`RewriteError`].
 pub async fn rewrite(
     from: &Database,
     edit: RewriteOptions,
@@ -113,9 +106,6 @@ pub async fn rewrite(
 }
 
 /// Like [`rewrite`], but also replays the changes in `later`.
-///
-/// # Errors
-/// See [`RewriteError`].
 pub async fn rewrite_with_replay<'a>(
     from: &'a Database,
     later: Option<&'a ReplaySource<'a>>,
@@ -124,11 +114,11 @@ pub async fn rewrite_with_replay<'a>(
     file: &Path,
 ) -> Result<RewriteOutcome, RewriteError> {
     let compacted = DatabaseMetadata::read(from).await?.compacted;
-    let mut copy = Rewriter { from, later, edit, compacted, living: None };
+    let mut copy = Rewriter { from, later, edit, compacted, live: None };
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = edit.begin_at.map(|_| i64::MAX).or(edit.compact);
     if let Some(to) = compact.filter(|_| later.is_some()) {
-        copy.living = Some((to, copy.live_versions(to).await?));
+        copy.live = Some((to, copy.live_versions(to).await?));
     }
     let (head, written) = copy.copy_buckets(None).await?;
     let mut output = SnapshotOutput {
@@ -192,8 +182,7 @@ impl PageSink<'_> {
         }
     }
 
-    /// Writes `rows` merged with `more` in key order. For a duplicate key, the flag in `more` says whether its row
-    /// wins.
+    /// Writes `rows` and `more` in key order. For a duplicate key, the flag in `more` says whether its row wins.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
@@ -220,7 +209,7 @@ struct Rewriter<'a> {
     edit: RewriteOptions,
     compacted: i64,
     /// A compaction revision and the versions up to it that are kept. `None` keeps all versions.
-    living: Option<(i64, LiveVersions)>,
+    live: Option<(i64, LiveVersions)>,
 }
 
 /// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. etcd releases
@@ -237,16 +226,16 @@ impl Rewriter<'_> {
     /// Returns the versions that survive a compaction at revision `compacted`.
     async fn live_versions(&self, compacted: i64) -> Result<LiveVersions, RewriteError> {
         let to = self.edit.to.unwrap_or(i64::MAX).min(compacted);
-        let mut living = LiveVersions::new();
-        let mut see = |row: &Row| {
+        let mut live = LiveVersions::new();
+        let mut visit = |row: &Row| {
             let (at, key) =
                 (Revision::from_bytes(&row.key)?, key_digest(&KeyAndLease::from_row(row)?));
             if at.main <= to {
                 if !at.is_deletion {
-                    living.insert(key, (at, None));
+                    live.insert(key, (at, None));
                 } else if at.main < compacted {
-                    living.remove(&key);
-                } else if let Some((_, deleted)) = living.get_mut(&key) {
+                    live.remove(&key);
+                } else if let Some((_, deleted)) = live.get_mut(&key) {
                     *deleted = Some(at);
                 }
             }
@@ -254,9 +243,9 @@ impl Rewriter<'_> {
         };
         let (mut rows, mut last) = (self.from.rows_in_bucket(KEY_BUCKET).await?, 0);
         while let Some(row) = rows.next().await? {
-            last = see(&row)?;
+            last = visit(&row)?;
             if last > to {
-                return Ok(living);
+                return Ok(live);
             }
         }
         let mut all = self.later.map(|later| later());
@@ -265,21 +254,21 @@ impl Rewriter<'_> {
         {
             if let ReplayEntry::Row(row) = next
                 && Revision::from_bytes(&row.key)?.main > last
-                && see(&row)? > to
+                && visit(&row)? > to
             {
                 break;
             }
         }
-        Ok(living)
+        Ok(live)
     }
 
     fn should_copy(&self, row: &Row) -> Result<bool, ReadError> {
         let at = Revision::from_bytes(&row.key)?;
-        let Some((_, living)) = self.living.as_ref().filter(|(compacted, _)| at.main <= *compacted)
+        let Some((_, live)) = self.live.as_ref().filter(|(compacted, _)| at.main <= *compacted)
         else {
             return Ok(true);
         };
-        let last = living.get(&key_digest(&KeyAndLease::from_row(row)?));
+        let last = live.get(&key_digest(&KeyAndLease::from_row(row)?));
         Ok(last.is_some_and(|(last, deleted)| *last == at || *deleted == Some(at)))
     }
 
@@ -305,7 +294,8 @@ impl Rewriter<'_> {
             } else if bucket.name == LEASE_BUCKET {
                 let leases = std::mem::take(&mut leases).into_iter();
                 let leases = leases.map(|(id, granted)| {
-                    let lease = granted.map_or(expired_lease(id), |it| lease_with_ttl(id, it));
+                    let ttl = granted.unwrap_or(EXPIRED_LEASE_TTL);
+                    let lease = Lease { id: id.cast_signed(), granted: ttl, left: 0 };
                     (lease.to_row(), granted.is_some())
                 });
                 pages.merge_rows(rows, leases).await?;
@@ -407,8 +397,7 @@ impl Rewriter<'_> {
     }
 }
 
-/// The granted TTL in seconds, if known, by lease ID. IDs are unsigned so that they sort like the `lease` bucket's
-/// keys.
+/// The granted TTL in seconds, if known, by lease ID. IDs are unsigned to sort like the `lease` bucket's keys.
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
 /// Records that the output needs the lease `id`, unless it is 0.
@@ -424,12 +413,4 @@ fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteEr
 
 fn revision_from_main(main: i64) -> Revision {
     Revision { main, ..Revision::default() }
-}
-
-fn expired_lease(id: u64) -> Lease {
-    lease_with_ttl(id, EXPIRED_LEASE_TTL)
-}
-
-fn lease_with_ttl(id: u64, granted: i64) -> Lease {
-    Lease { id: id.cast_signed(), granted, left: 0 }
 }

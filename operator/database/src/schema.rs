@@ -35,7 +35,6 @@ pub struct Revision {
     pub main: i64,
     /// The index of the write within its transaction.
     pub sub: i64,
-    /// Whether the key was deleted.
     pub is_deletion: bool,
 }
 
@@ -106,7 +105,6 @@ pub struct KeyValue {
 /// A put or delete, as delivered by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteEvent {
-    /// Whether the key was deleted.
     pub is_deletion: bool,
     /// The key and its new value.
     pub kv: KeyValue,
@@ -159,10 +157,6 @@ pub struct DatabaseMetadata {
 }
 
 impl DatabaseMetadata {
-    /// Reads the metadata from a database.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn read(database: &Database) -> Result<Self, ReadError> {
         let mut found = Self { compacted: -1, authentication: false, version: None };
         let mut rows = database.rows_in_bucket(META_BUCKET).await?;

@@ -61,7 +61,6 @@ impl NodeItem {
 }
 
 impl DatabaseWriter {
-    /// Creates a writer for a file with this page size.
     #[must_use]
     pub fn new(page_size: u32) -> Self {
         Self {
@@ -152,9 +151,8 @@ impl DatabaseWriter {
     /// Writes the node at `level` as a page, and adds a pointer to it to the level above.
     fn end_page(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
-        let key = node.items.first().map(|it| it.key.clone());
+        let key = node.items.first().map(|it| it.key.clone()).unwrap_or_default();
         let what = ItemValue::Page(self.write_node(&node));
-        let key = key.unwrap_or_default();
         self.push_item(level + 1, NodeItem { key, what });
     }
 
@@ -176,11 +174,11 @@ impl DatabaseWriter {
         let mut data = node.items.len() * ELEMENT_SIZE;
         for (at, item) in node.items.iter().enumerate() {
             // The offset is relative to the element's own position.
-            let (place, key) = (len_to_u32(data - at * ELEMENT_SIZE), len_to_u32(item.key.len()));
+            let (offset, key) = (len_to_u32(data - at * ELEMENT_SIZE), len_to_u32(item.key.len()));
             let fields = match &item.what {
-                ItemValue::Row(value) => [0, place, key, len_to_u32(value.len())],
-                ItemValue::Bucket(_) => [BUCKET_LEAF_FLAG, place, key, 16],
-                ItemValue::Page(page) => [place, key, *page as u32, (page >> 32) as u32],
+                ItemValue::Row(value) => [0, offset, key, len_to_u32(value.len())],
+                ItemValue::Bucket(_) => [BUCKET_LEAF_FLAG, offset, key, 16],
+                ItemValue::Page(page) => [offset, key, *page as u32, (page >> 32) as u32],
             };
             content.extend(fields.iter().flat_map(|it| it.to_le_bytes()));
             data += item.encoded_len() - ELEMENT_SIZE;
@@ -207,8 +205,7 @@ impl DatabaseWriter {
         let begin = self.ready.len();
         self.ready.extend_from_slice(&page.to_le_bytes());
         self.ready.extend_from_slice(&kind.to_le_bytes());
-        // The count fits in 16 bits: an element has at least 16 bytes, and only a page with few elements exceeds 64
-        // KiB.
+        // The count fits in 16 bits: elements have at least 16 bytes, and only pages with few of them exceed 64 KiB.
         self.ready.extend_from_slice(&(count as u16).to_le_bytes());
         self.ready.extend_from_slice(&len_to_u32(pages - 1).to_le_bytes());
         self.ready.extend_from_slice(content);

@@ -1,7 +1,6 @@
 //! The `approve` command: lists pending approvals and sets the annotation for one of them.
 //!
-//! Invariant: only an approval that the status currently requests is written, so the status has always explained its
-//! consequences.
+//! Invariant: only an approval that the status currently requests is written, so its consequences have been explained.
 
 use std::fmt::Write;
 
@@ -12,7 +11,7 @@ use operator::{
 
 pub use crate::compat::approve::*;
 use crate::{
-    PluginError, Session,
+    PluginError, Session, reject,
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
 };
 
@@ -56,10 +55,9 @@ pub fn pending_approvals(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
 fn approvals_from_messages(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     let mut offers: Vec<ApprovalRequest> = Vec::new();
     for condition in &status.conditions {
-        let commands = condition.message.split('`').skip(1).step_by(2);
-        for offer in
-            commands.filter_map(|command| parse_approval_command(command, &condition.message))
-        {
+        let message = &condition.message;
+        let commands = message.split('`').skip(1).step_by(2);
+        for offer in commands.filter_map(|command| parse_approval_command(command, message)) {
             if offers.iter().all(|it| it.word != offer.word) {
                 offers.push(offer);
             }
@@ -68,18 +66,18 @@ fn approvals_from_messages(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     offers
 }
 
-fn parse_approval_command(command: &str, says: &str) -> Option<ApprovalRequest> {
+fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalRequest> {
     let rest = command.strip_prefix("kubectl annotate etcdcluster ")?;
     let (_, written) = rest.split_once("--overwrite ")?;
     let (annotation, value) = written.trim().split_once('=')?;
     let (_, word) = annotation.split_once('/')?;
     // Skip values with an upper-case placeholder, which the user must fill in manually.
-    let is_whole = !value
+    let is_complete = !value
         .split(['/', ','])
         .any(|it| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase()));
-    is_whole.then(|| ApprovalRequest {
+    is_complete.then(|| ApprovalRequest {
         word: word.to_owned(),
-        says: says.to_owned(),
+        says: message.to_owned(),
         annotation: annotation.to_owned(),
         value: (!value.starts_with("$(date")).then(|| value.to_owned()),
     })
@@ -115,15 +113,13 @@ pub async fn approve_with_confirmation(
     let Some(word) = word else { return Ok(format_approvals(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == word) else {
         let listed = format_approvals(session, name, &offers);
-        return Err(PluginError::Refused(format!(
-            "{name} has no pending approval {word}: {listed}"
-        )));
+        return reject(format!("{name} has no pending approval {word}: {listed}"));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
-    let question = format!("{details}\nApproving {word} for {name} in {namespace} can lose writes");
-    if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !is_sure(&question) {
+    let prompt = format!("{details}\nApproving {word} for {name} in {namespace} can lose writes");
+    if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !is_sure(&prompt) {
         let why = format!("{word} was not approved; confirm at the prompt, or pass --yes");
-        return Err(PluginError::Refused(why));
+        return reject(why);
     }
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
     let value = &offer.value.clone().unwrap_or_else(now);
@@ -140,17 +136,14 @@ fn format_approvals(session: &Session, name: &str, offers: &[ApprovalRequest]) -
     if offers.is_empty() {
         return "nothing needs your approval\n".to_owned();
     }
-    let (mut text, mut said) = (String::new(), "");
+    let (mut text, mut previous) = (String::new(), "");
     for offer in offers {
-        if offer.says != said {
+        if offer.says != previous {
             let _ = writeln!(text, "{}", offer.says);
-            said = &offer.says;
+            previous = &offer.says;
         }
-        let _ = writeln!(
-            text,
-            "  {}",
-            session.format_command("approve", &format!("{name} {}", offer.word))
-        );
+        let command = session.format_command("approve", &format!("{name} {}", offer.word));
+        let _ = writeln!(text, "  {command}");
     }
     text
 }
@@ -182,8 +175,8 @@ mod tests {
              To begin without them: `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/start-empty=5f1c`, and they are kept",
         );
         let offers = pending_approvals(&status);
-        let words: Vec<_> = offers.iter().map(|it| it.word.as_str()).collect();
-        assert_eq!(words, ["use-volumes", "start-empty"]);
+        let names: Vec<_> = offers.iter().map(|it| it.word.as_str()).collect();
+        assert_eq!(names, ["use-volumes", "start-empty"]);
         assert!(offers[0].says.ends_with("and they are kept"), "{}", offers[0].says);
         assert!(offers.iter().all(|it| it.value.as_deref() == Some("5f1c")));
     }

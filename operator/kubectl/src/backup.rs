@@ -17,7 +17,7 @@ use operator::{
 };
 use serde_json::json;
 
-use crate::{PluginError, Session, io_error, kube_error};
+use crate::{PluginError, Session, io_error, kube_error, reject};
 
 /// Creates an EtcdBackup in the cluster's configured backup store and waits for it to finish.
 ///
@@ -30,63 +30,61 @@ pub async fn backup(
 ) -> Result<(), PluginError> {
     let cluster = session.get_cluster(name).await?;
     if cluster.spec.backup.is_none() {
-        return Err(PluginError::Refused(format!(
+        return reject(format!(
             "{name} has no backup store: set spec.backup.store (`kubectl explain \
              etcdcluster.spec.backup.store`)"
-        )));
+        ));
     }
     let backups = session.api::<EtcdBackup>();
-    let wanted = json!({
+    let request = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1",
         "kind": "EtcdBackup",
         "metadata": {"generateName": format!("{name}-by-hand-")},
         "spec": {"clusterRef": ClusterReference { name: name.to_owned() }},
     });
     let failed = |error: serde_json::Error| PluginError::Refused(error.to_string());
-    let wanted: EtcdBackup = serde_json::from_value(wanted).map_err(failed)?;
-    let made = backups.create(&PostParams::default(), &wanted).await;
-    let made = made.map_err(kube_error("create an EtcdBackup"))?.name_any();
+    let request: EtcdBackup = serde_json::from_value(request).map_err(failed)?;
+    let created = backups.create(&PostParams::default(), &request).await;
+    let created = created.map_err(kube_error("create an EtcdBackup"))?.name_any();
     let mut print = |text: &str| writeln!(out, "{text}").map_err(io_error("print"));
-    print(&format!("created EtcdBackup {made}; the backup continues even if you stop waiting"))?;
-    let status = wait_for_backup(backups, &made, &mut print).await?;
+    print(&format!("created EtcdBackup {created}; the backup continues even if you stop waiting"))?;
+    let status = wait_for_backup(backups, &created, &mut print).await?;
     if status.phase == BackupPhase::Failed {
         let why = status.message.unwrap_or_default();
-        return Err(PluginError::Refused(format!("EtcdBackup {made} failed: {why}")));
+        return reject(format!("EtcdBackup {created} failed: {why}"));
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();
-    print(&format!("{made} has every write up to revision {revision}: {location}"))
+    print(&format!("{created} has every write up to revision {revision}: {location}"))
 }
 
-/// Watches the EtcdBackup until it finishes, passing each new status message to `tell`.
+/// Watches the EtcdBackup until it finishes, passing each new status message to `progress`.
 async fn wait_for_backup(
     backups: Api<EtcdBackup>,
     name: &str,
-    tell: &mut impl FnMut(&str) -> Result<(), PluginError>,
+    progress: &mut impl FnMut(&str) -> Result<(), PluginError>,
 ) -> Result<EtcdBackupStatus, PluginError> {
     // The watch reconnects after a dropped connection. The backup is unaffected.
     let mut changes = pin!(watch_object(backups, name).default_backoff());
-    let mut told = None;
+    let mut last_message = None;
     loop {
         let change = match changes.next().await {
             Some(Err(failure)) if !is_permanent_error(&failure) => continue,
             change => change.transpose().map_err(|failure| {
-                PluginError::Refused(format!(
-                    "failed to watch EtcdBackup {name}: {}",
-                    error_chain(&failure)
-                ))
+                let why = error_chain(&failure);
+                PluginError::Refused(format!("failed to watch EtcdBackup {name}: {why}"))
             })?,
         };
         let Some(Some(backup)) = change else {
-            return Err(PluginError::Refused(format!("EtcdBackup {name} was deleted")));
+            return reject(format!("EtcdBackup {name} was deleted"));
         };
         let status = backup.status.unwrap_or_default();
         if status.phase.is_final() {
             return Ok(status);
         }
-        if status.message.is_some() && status.message != told {
-            tell(status.message.as_deref().unwrap_or_default())?;
-            told = status.message;
+        if status.message.is_some() && status.message != last_message {
+            progress(status.message.as_deref().unwrap_or_default())?;
+            last_message = status.message;
         }
     }
 }
@@ -95,10 +93,10 @@ async fn wait_for_backup(
 pub(crate) fn is_permanent_error(failure: &watcher::Error) -> bool {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match failure {
-        WatchError(answer) => [403, 404].contains(&answer.code),
-        InitialListFailed(kube::Error::Api(answer))
-        | WatchStartFailed(kube::Error::Api(answer))
-        | WatchFailed(kube::Error::Api(answer)) => [401, 403, 404].contains(&answer.code),
+        WatchError(status) => [403, 404].contains(&status.code),
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status)) => [401, 403, 404].contains(&status.code),
         _ => false,
     }
 }

@@ -27,16 +27,14 @@ use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
 pub use crate::compat::connect::*;
-use crate::{PluginError, Session, port_forward::PortForwarder};
+use crate::{PluginError, Session, port_forward::PortForwarder, reject};
 
 /// Connection options from the command line.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectOptions {
     /// The namespace. Defaults to the context's namespace.
     pub namespace: Option<String>,
-    /// The kubeconfig context to use.
     pub context: Option<String>,
-    /// Path of the kubeconfig file.
     pub kubeconfig: Option<PathBuf>,
     /// DNS domain of the Kubernetes cluster.
     pub cluster_domain: String,
@@ -56,27 +54,27 @@ struct RequestTimedOut(Duration);
 ///
 /// # Errors
 /// Fails if neither is available or readable.
-pub async fn connect(mut place: ConnectOptions) -> Result<Session, PluginError> {
+pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError> {
     // kubectl treats an empty value as unset.
-    for value in [&mut place.namespace, &mut place.context, &mut place.impersonate] {
+    for value in [&mut options.namespace, &mut options.context, &mut options.impersonate] {
         value.take_if(|it| it.is_empty());
     }
-    let mut config = load_client_config(&place).await?;
-    apply_impersonation(&mut config, &place)?;
+    let mut config = load_client_config(&options).await?;
+    apply_impersonation(&mut config, &options)?;
     if config.default_namespace.is_empty() {
         "default".clone_into(&mut config.default_namespace);
     }
-    let namespace = place.namespace.unwrap_or_else(|| config.default_namespace.clone());
+    let namespace = options.namespace.unwrap_or_else(|| config.default_namespace.clone());
     let clock = ServerClock::default();
     let kube = ClientBuilder::try_from(config).map_err(|failure| no_cluster_error(&failure))?;
-    let limit = place.request_timeout;
+    let limit = options.request_timeout;
     let kube = kube
         .with_layer(&MapFutureLayer::new(move |response| with_timeout(limit, response)))
         .with_layer(&client::server_clock_layer(&clock))
         .build();
     let members = PortForwarder::new(Api::namespaced(kube.clone(), &namespace));
     let backend = Backend { kube, etcd: Arc::new(members), clock: Arc::new(clock) };
-    Ok(Session { backend, domain: place.cluster_domain, namespace, context: place.context })
+    Ok(Session { backend, domain: options.cluster_domain, namespace, context: options.context })
 }
 
 fn no_cluster_error(failure: &(dyn Error + 'static)) -> PluginError {
@@ -94,37 +92,36 @@ async fn with_timeout<T>(
 }
 
 /// Applies `--as` and `--as-group`, which override the kubeconfig's `as` and `as-groups`.
-fn apply_impersonation(config: &mut Config, place: &ConnectOptions) -> Result<(), PluginError> {
+fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<(), PluginError> {
     let user = &mut config.auth_info;
-    if place.impersonate.is_some() {
-        user.impersonate.clone_from(&place.impersonate);
+    if options.impersonate.is_some() {
+        user.impersonate.clone_from(&options.impersonate);
     }
-    if place.impersonate_groups.is_empty() {
+    if options.impersonate_groups.is_empty() {
         return Ok(());
     }
     if user.impersonate.is_none() {
         let why = "--as-group needs a Kubernetes user: add --as, or --kube-as after `shell`";
-        return Err(PluginError::Refused(why.to_owned()));
+        return reject(why);
     }
-    user.impersonate_groups = Some(place.impersonate_groups.clone());
+    user.impersonate_groups = Some(options.impersonate_groups.clone());
     Ok(())
 }
 
-async fn load_client_config(place: &ConnectOptions) -> Result<Config, PluginError> {
-    let Some(read) =
-        load_kubeconfig(place.kubeconfig.as_ref()).map_err(|it| no_cluster_error(&it))?
-    else {
+async fn load_client_config(options: &ConnectOptions) -> Result<Config, PluginError> {
+    use KubeconfigError::{ParseNoProxy, ParseProxyUrl};
+    let kubeconfig = load_kubeconfig(options.kubeconfig.as_ref());
+    let Some(read) = kubeconfig.map_err(|it| no_cluster_error(&it))? else {
         return Config::incluster().map_err(|it| no_cluster_error(&it));
     };
-    let options = KubeConfigOptions { context: place.context.clone(), ..Default::default() };
-    let loaded = Config::from_custom_kubeconfig(read.clone(), &options).await;
-    let entries = selected_context(&read, place.context.as_deref());
+    let selection = KubeConfigOptions { context: options.context.clone(), ..Default::default() };
+    let loaded = Config::from_custom_kubeconfig(read.clone(), &selection).await;
+    let entries = selected_context(&read, options.context.as_deref());
     let mut config = match (loaded, entries) {
-        (
-            Err(KubeconfigError::ParseNoProxy(_) | KubeconfigError::ParseProxyUrl(_)),
-            Some((context, cluster)),
-        ) => fallback::config_without_proxy(&read, context, cluster)
-            .map_err(|it| no_cluster_error(&it))?,
+        (Err(ParseNoProxy(_) | ParseProxyUrl(_)), Some((context, cluster))) => {
+            let config = fallback::config_without_proxy(&read, context, cluster);
+            config.map_err(|it| no_cluster_error(&it))?
+        }
         (loaded, _) => loaded.map_err(|it| no_cluster_error(&it))?,
     };
     let own_proxy = entries.and_then(|(_, it)| it.proxy_url.clone()).filter(|it| !it.is_empty());

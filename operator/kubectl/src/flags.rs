@@ -46,7 +46,7 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
 }
 
 /// After `shell`, `--as` names an etcd user. This argument has the ID of the global `--as`, so clap uses it instead of
-/// that flag there, and stores its value in [`Place`].
+/// that flag there, and stores its value in [`ConnectFlags`].
 fn kube_as_arg() -> Arg {
     Arg::new("impersonate")
         .long("kube-as")
@@ -63,11 +63,11 @@ pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
     #[command(flatten)]
-    pub(crate) place: Place,
+    pub(crate) connection: ConnectFlags,
 }
 
 #[derive(Args)]
-pub(crate) struct Place {
+pub(crate) struct ConnectFlags {
     /// Namespace of the cluster. Defaults to the namespace of the kubeconfig context.
     #[arg(long, short, global = true)]
     pub(crate) namespace: Option<String>,
@@ -91,8 +91,8 @@ pub(crate) struct Place {
     pub(crate) cluster_domain: String,
 }
 
-impl From<Place> for connect::ConnectOptions {
-    fn from(typed: Place) -> Self {
+impl From<ConnectFlags> for connect::ConnectOptions {
+    fn from(typed: ConnectFlags) -> Self {
         Self {
             namespace: typed.namespace,
             context: typed.context,
@@ -235,7 +235,7 @@ mod tests {
     fn parse_shell_users(line: &str) -> [String; 2] {
         let cli = Cli::try_parse_from(line.split(' ')).unwrap();
         let Command::Shell { user, .. } = cli.command else { panic!("not a shell: {line}") };
-        [cli.place.impersonate, user].map(Option::unwrap_or_default)
+        [cli.connection.impersonate, user].map(Option::unwrap_or_default)
     }
 
     #[test]
@@ -243,10 +243,8 @@ mod tests {
         assert_eq!(parse_shell_users("etcd shell demo --as root"), ["", "root"]);
         assert_eq!(parse_shell_users("etcd --as admin shell demo"), ["admin", ""]);
         assert_eq!(parse_shell_users("etcd --as admin shell demo --as root"), ["admin", "root"]);
-        assert_eq!(
-            parse_shell_users("etcd shell demo --kube-as admin --etcd-user root"),
-            ["admin", "root"]
-        );
+        let explicit = parse_shell_users("etcd shell demo --kube-as admin --etcd-user root");
+        assert_eq!(explicit, ["admin", "root"]);
     }
 
     #[test]

@@ -43,12 +43,7 @@ pub enum PluginError {
         "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
          namespace"
     )]
-    NoSuchCluster {
-        /// The namespace that was searched.
-        namespace: String,
-        /// The name of the EtcdCluster.
-        name: String,
-    },
+    NoSuchCluster { namespace: String, name: String },
     /// A Kubernetes API request failed.
     #[error("failed to {what}")]
     Kubernetes {
@@ -78,6 +73,10 @@ pub(crate) fn io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> Plu
     move |source| PluginError::Here { what: what.into(), source }
 }
 
+pub(crate) fn reject<T>(why: impl Into<String>) -> Result<T, PluginError> {
+    Err(PluginError::Refused(why.into()))
+}
+
 /// Writes a line to stderr. Unlike `eprintln!`, it does not panic if the reader has closed the pipe.
 pub fn print_to_stderr(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
@@ -97,10 +96,6 @@ pub struct Session {
 }
 
 impl Session {
-    /// Fetches the named EtcdCluster.
-    ///
-    /// # Errors
-    /// See [`PluginError`].
     pub async fn get_cluster(&self, name: &str) -> Result<EtcdCluster, PluginError> {
         let found = self.api::<EtcdCluster>().get_opt(name).await;
         let found = found.map_err(kube_error(format!("read EtcdCluster {name}")))?;
@@ -115,24 +110,17 @@ impl Session {
         let kept = claims.list(&ListParams::default().labels(&of_cluster)).await;
         let kept: Vec<String> =
             kept.into_iter().flat_map(|list| list.items).map(|it| it.name_any()).collect();
+        let (namespace, kept) = (self.namespace.clone(), kept.join(", "));
         if kept.is_empty() {
-            return PluginError::NoSuchCluster {
-                namespace: self.namespace.clone(),
-                name: name.to_owned(),
-            };
+            return PluginError::NoSuchCluster { namespace, name: name.to_owned() };
         }
         PluginError::Refused(format!(
-            "there is no EtcdCluster {name} in namespace {}, but its PVCs still exist ({}): \
-             recreate the cluster to reuse them; see `kubectl etcd manual EarlierClusterKept`",
-            self.namespace,
-            kept.join(", ")
+            "there is no EtcdCluster {name} in namespace {namespace}, but its PVCs still exist ({kept}): \
+             recreate the cluster to reuse them; see `kubectl etcd manual EarlierClusterKept`"
         ))
     }
 
     /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
-    ///
-    /// # Errors
-    /// See [`PluginError`].
     pub async fn annotate(
         &self,
         name: &str,
@@ -140,22 +128,18 @@ impl Session {
         value: Option<&str>,
     ) -> Result<EtcdCluster, PluginError> {
         let patch = json!({"metadata": {"annotations": {annotation: value}}});
-        let written = self
-            .api::<EtcdCluster>()
-            .patch(name, &plugin_patch_params(), &Patch::Merge(patch))
-            .await;
+        let api = self.api::<EtcdCluster>();
+        let written = api.patch(name, &plugin_patch_params(), &Patch::Merge(patch)).await;
         written.map_err(kube_error(format!("annotate EtcdCluster {name}")))
     }
 
-    /// Formats a `kubectl etcd` command for a message. It includes the namespace and any `--context`, so it can be
-    /// pasted as is.
+    /// Formats a `kubectl etcd` command with the namespace and any `--context`, so that it can be pasted as is.
     pub(crate) fn format_command(&self, verb: &str, arguments: &str) -> String {
         let context = self.context.as_ref().map(|it| format!(" --context {it}"));
         let (namespace, context) = (&self.namespace, context.unwrap_or_default());
         format!("`kubectl etcd {verb} {arguments} -n {namespace}{context}`")
     }
 
-    /// Returns an API client for `K` in the session's namespace.
     pub(crate) fn api<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -163,7 +147,6 @@ impl Session {
         Api::namespaced(self.backend.kube.clone(), &self.namespace)
     }
 
-    /// Lists the pods of a cluster's members.
     pub(crate) async fn member_pods(&self, cluster: &EtcdCluster) -> Result<Vec<Pod>, PluginError> {
         let uid = cluster.uid().unwrap_or_default();
         let members =

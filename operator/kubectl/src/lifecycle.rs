@@ -9,7 +9,7 @@ use operator::{
 };
 use serde_json::json;
 
-use crate::{PluginError, Session, annotate_if_unchanged, kube_error, plugin_patch_params};
+use crate::{PluginError, Session, annotate_if_unchanged, kube_error, plugin_patch_params, reject};
 
 /// How often `fence` reads and writes its annotation before it gives up. Every status update is a conflict too.
 const MAX_FENCE_ATTEMPTS: usize = 10;
@@ -36,8 +36,7 @@ pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError
     Ok(format!("{name} is resumed: the operator manages it again\n"))
 }
 
-/// Fences a member if `stop` is true, and otherwise unfences it. A fenced member is stopped but keeps its pod and
-/// volume.
+/// Fences a member if `stop` is true, or unfences it. A fenced member is stopped but keeps its pod and volume.
 ///
 /// # Errors
 /// Fails if the member does not exist or the annotation cannot be written.
@@ -65,7 +64,7 @@ pub async fn fence(
             false => format!("{member} will start again{later}\n"),
         });
     }
-    Err(PluginError::Refused(format!("{name} keeps changing, so nothing was written; try again")))
+    reject(format!("{name} keeps changing, so nothing was written; try again"))
 }
 
 /// Returns the member's name, and the value of the fencing annotation with that member added or removed.

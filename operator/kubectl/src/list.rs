@@ -9,7 +9,7 @@ use serde_json::json;
 
 pub use crate::compat::list::*;
 use crate::{
-    MEMBER_SELECTOR, PluginError, Session, kube_error, status::problem_conditions,
+    MEMBER_SELECTOR, PluginError, Session, kube_error, reject, status::problem_conditions,
     table::format_table,
 };
 
@@ -47,15 +47,13 @@ async fn list_clusters(
     session: &Session,
     everywhere: bool,
 ) -> Result<Vec<EtcdCluster>, PluginError> {
-    let clusters: Api<EtcdCluster> = match everywhere {
-        true => Api::all(session.backend.kube.clone()),
-        false => Api::namespaced(session.backend.kube.clone(), &session.namespace),
-    };
+    let client = session.backend.kube.clone();
+    let clusters = if everywhere { Api::<EtcdCluster>::all(client) } else { session.api() };
     let found = match clusters.list(&ListParams::default()).await {
-        Err(kube::Error::Api(answer)) if answer.code == 404 => {
+        Err(kube::Error::Api(error)) if error.code == 404 => {
             let why = "the EtcdCluster CRD was not found: the operator is not installed in this \
                  Kubernetes cluster";
-            return Err(PluginError::Refused(why.to_owned()));
+            return reject(why);
         }
         found => found.map_err(kube_error("list EtcdClusters"))?,
     };
@@ -64,10 +62,8 @@ async fn list_clusters(
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
 async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<String, u32>> {
-    let pods: Api<Pod> = match everywhere {
-        true => Api::all(session.backend.kube.clone()),
-        false => Api::namespaced(session.backend.kube.clone(), &session.namespace),
-    };
+    let client = session.backend.kube.clone();
+    let pods = if everywhere { Api::<Pod>::all(client) } else { session.api() };
     let members = ListParams::default().labels(MEMBER_SELECTOR);
     let mut ready: BTreeMap<String, u32> = BTreeMap::new();
     for pod in pods.list(&members).await.ok()? {
@@ -87,18 +83,16 @@ fn cluster_row(
 ) -> (bool, [String; 7]) {
     let status = cluster.status.clone().unwrap_or_default();
     let worst = problem_conditions(&status).into_iter().next();
-    let (mut is_well, health) =
-        (worst.is_none(), status.conditions.iter().find(|it| it.type_ == DEGRADED));
+    let mut is_healthy = worst.is_none();
+    let health = status.conditions.iter().find(|it| it.type_ == DEGRADED);
     let (mut reason, mut message) = match worst.or(health) {
         Some(it) => (it.reason.clone(), it.message.lines().next().unwrap_or_default().to_owned()),
-        None => {
-            ("Unknown".to_owned(), "the operator has not reconciled this cluster yet".to_owned())
-        }
+        None => ("Unknown".into(), "the operator has not reconciled this cluster yet".into()),
     };
     let seen =
         ready.map(|ready| ready.get(&cluster.uid().unwrap_or_default()).copied().unwrap_or(0));
-    if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_well) {
-        (is_well, reason) = (false, "StatusOutdated".to_owned());
+    if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_healthy) {
+        (is_healthy, reason) = (false, "StatusOutdated".to_owned());
         message = format!(
             "only {seen} pods are ready, but the status reports {} healthy members; check that \
              the operator is running",
@@ -115,5 +109,5 @@ fn cluster_row(
         reason,
         message,
     ];
-    (is_well, cells)
+    (is_healthy, cells)
 }

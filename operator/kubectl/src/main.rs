@@ -42,7 +42,7 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     if let Command::Manual { reason } = &cli.command {
         return print_to_stdout(&manual::with_absolute_links(manual::find_section(reason)?));
     }
-    let session = &connect(cli.place.into()).await?;
+    let session = &connect(cli.connection.into()).await?;
     let text = match cli.command {
         Command::Status { name: None, all_namespaces, output: Some(_) } => {
             list::list_as_json(session, all_namespaces).await?
@@ -56,9 +56,9 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
         Command::Status { name: Some(name), .. } => status::cluster_status(session, &name).await?,
         Command::Members { name } => members::list_members(session, &name).await?,
         Command::Approve { name, word, yes } => {
-            let (word, confirm) =
-                (word.as_deref(), |what: &str| yes || prompt_for_confirmation(what));
-            approve_with_confirmation(session, &name, word, confirm, print_to_stderr).await?
+            let confirm = |what: &str| yes || prompt_for_confirmation(what);
+            approve_with_confirmation(session, &name, word.as_deref(), confirm, print_to_stderr)
+                .await?
         }
         Command::Restore { name, backup, yes, timeout } => {
             let confirm = |what: &str| yes || prompt_for_confirmation(what);
@@ -83,9 +83,9 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
             write_report(report::build_report(session, &name).await?, session, &name, output)?
         }
         Command::Shell { name, user, member, command } => {
-            let way = ShellOptions { user, member };
-            let ended = run_shell(session, &name, &way, &command).await?;
-            let code = ended.code().and_then(|code| u8::try_from(code).ok());
+            let options = ShellOptions { user, member };
+            let exit = run_shell(session, &name, &options, &command).await?;
+            let code = exit.code().and_then(|code| u8::try_from(code).ok());
             return Ok(code.map_or(ExitCode::FAILURE, ExitCode::from));
         }
     };

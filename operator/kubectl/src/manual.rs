@@ -12,15 +12,15 @@ const DOCS_URL: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/")
 ///
 /// # Errors
 /// Fails if no section matches. The error lists the known names.
-pub fn find_section(word: &str) -> Result<&'static str, PluginError> {
+pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     let found =
-        sections().find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(word)));
+        sections().find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {
         let mut all: Vec<&str> = sections().flat_map(section_keywords).collect();
         all.sort_unstable();
         let all = all.join(", ");
         PluginError::Refused(format!(
-            "there is no manual entry for {word}; available entries: {all}"
+            "there is no manual entry for {name}; available entries: {all}"
         ))
     })
 }
@@ -43,8 +43,8 @@ pub fn with_absolute_links(section: &str) -> String {
 
 /// Whether the troubleshooting guide has a section for this reason or alert.
 #[must_use]
-pub fn has_section(word: &str) -> bool {
-    sections().any(|text| section_keywords(text).any(|it| it == word))
+pub fn has_section(name: &str) -> bool {
+    sections().any(|text| section_keywords(text).any(|it| it == name))
 }
 
 fn sections() -> impl Iterator<Item = &'static str> {
@@ -53,9 +53,9 @@ fn sections() -> impl Iterator<Item = &'static str> {
 
 /// Returns the reasons and alert names in a section's "Told as" paragraph.
 fn section_keywords(section: &'static str) -> impl Iterator<Item = &'static str> {
-    let told = section.split_once("\n\nTold as ").map_or("", |(_, rest)| rest);
-    let told = told.split("\n\n").next().unwrap_or_default();
-    told.split('`').skip(1).step_by(2)
+    let paragraph = section.split_once("\n\nTold as ").map_or("", |(_, rest)| rest);
+    let paragraph = paragraph.split("\n\n").next().unwrap_or_default();
+    paragraph.split('`').skip(1).step_by(2)
 }
 
 #[cfg(test)]
@@ -71,13 +71,9 @@ mod tests {
 
     #[test]
     fn relative_links_become_absolute() {
-        let addressed = with_absolute_links("see [a](a.md#b), [c](#c) and [d](https://d)");
-        assert_eq!(
-            addressed,
-            format!(
-                "see [a]({DOCS_URL}a.md#b), [c]({DOCS_URL}troubleshooting.md#c) and [d](https://d)"
-            )
-        );
+        let text = with_absolute_links("see [a](a.md#b), [c](#c) and [d](https://d)");
+        let (a, c) = (format!("{DOCS_URL}a.md#b"), format!("{DOCS_URL}troubleshooting.md#c"));
+        assert_eq!(text, format!("see [a]({a}), [c]({c}) and [d](https://d)"));
     }
 
     #[test]

@@ -52,21 +52,18 @@ impl PortForwarder {
         let opened = timeout(PORT_FORWARD_TIMEOUT, self.pods.portforward(pod, &[port])).await;
         let opened = opened.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         let mut opened = opened.map_err(|failure| {
-            io::Error::other(format!(
-                "failed to forward port {port} of {pod}: {}",
-                error_chain(&failure)
-            ))
+            let why = error_chain(&failure);
+            io::Error::other(format!("failed to forward port {port} of {pod}: {why}"))
         })?;
         let parts = opened.take_stream(port).zip(opened.take_error(port));
-        let stream = parts.map(|(bytes, trouble)| ForwardedStream::new(bytes, trouble));
+        let stream = parts.map(|(bytes, error)| ForwardedStream::new(bytes, error));
         stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
     }
 
     /// Opens a stream to `port` of the member pod with the IP address `host`.
     async fn connect_to_address(&self, host: &str, port: u16) -> io::Result<ForwardedStream> {
         let names = self.names.get_or_try_init(|| self.list_pods_by_ip()).await?;
-        let pod = names.get(host);
-        let pod = pod.ok_or_else(|| {
+        let pod = names.get(host).ok_or_else(|| {
             io::Error::other(format!("no member of this namespace has the address {host}"))
         })?;
         self.connect_to_pod(pod, port).await
@@ -84,12 +81,12 @@ impl PortForwarder {
         Ok(running.collect())
     }
 
-    /// Connects an etcd client over a forwarded stream. `greet` wraps the stream, for example in TLS.
+    /// Connects an etcd client over a forwarded stream. `handshake` wraps the stream, for example in TLS.
     async fn connect_etcd_client<S, F>(
         self,
         (host, port): (String, u16),
         over_tls: bool,
-        greet: impl Fn(ForwardedStream) -> F + Clone + Send + Sync + 'static,
+        handshake: impl Fn(ForwardedStream) -> F + Clone + Send + Sync + 'static,
     ) -> Result<Client, Error>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -98,10 +95,10 @@ impl PortForwarder {
         let endpoint =
             member_endpoint(&host, port, over_tls)?.connect_timeout(PORT_FORWARD_TIMEOUT);
         let connector = service_fn(move |_| {
-            let (forward, greet, host) = (self.clone(), greet.clone(), host.clone());
+            let (forward, handshake, host) = (self.clone(), handshake.clone(), host.clone());
             async move {
                 let stream = forward.connect_to_address(&host, port).await?;
-                greet(stream).await.map(TokioIo::new)
+                handshake(stream).await.map(TokioIo::new)
             }
         });
         let channel = endpoint.connect_with_connector(connector).await?;
@@ -138,8 +135,8 @@ impl Dial for PortForwarder {
         Box::pin(async move {
             let stream = timeout(CONNECT_TIMEOUT, self.connect_to_address(&host, port)).await;
             let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-            http_get::http_get(TokioIo::new(stream.map_err(HttpGetError::Connect)?), &host, &path)
-                .await
+            let stream = stream.map_err(HttpGetError::Connect)?;
+            http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
 }

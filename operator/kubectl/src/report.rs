@@ -9,6 +9,7 @@ mod objects;
 use std::fmt::Write;
 
 use kube::ResourceExt;
+use operator::error::error_chain;
 
 pub use crate::compat::report::*;
 use crate::{PluginError, Session, status};
@@ -29,16 +30,18 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
     );
     write_heading(&mut text, "status");
     text += &status::cluster_status(session, name).await?;
-    for (title, part) in objects::collect_objects(session, &cluster).await {
-        write_heading(&mut text, &title);
-        text += &part;
-    }
-    for (title, part) in logs::collect_logs(session, &cluster.uid().unwrap_or_default(), name).await
-    {
+    let mut parts = objects::collect_objects(session, &cluster).await;
+    parts.extend(logs::collect_logs(session, &cluster.uid().unwrap_or_default(), name).await);
+    for (title, part) in parts {
         write_heading(&mut text, &title);
         text += &part;
     }
     Ok(text)
+}
+
+/// The text that stands in for a part of the report that cannot be read.
+fn read_failure(error: &kube::Error) -> String {
+    format!("failed to read: {}\n", error_chain(error))
 }
 
 fn write_heading(text: &mut String, title: &str) {

@@ -16,7 +16,7 @@ use operator::{
     },
 };
 
-use crate::{PluginError, Session, kube_error};
+use crate::{PluginError, Session, kube_error, reject};
 
 /// Default time to wait for the operator to accept or reject a restore. The operator backs up the current data first.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -37,8 +37,7 @@ pub async fn restore(
     restore_with_timeout(session, name, backup, is_sure, Some(DEFAULT_TIMEOUT), |_| {}).await
 }
 
-/// Requests an in-place restore to an EtcdBackup, `@REVISION`, `@TIME` or `@latest`, and waits until the operator
-/// accepts it.
+/// Requests an in-place restore to an EtcdBackup, `@REVISION`, `@TIME` or `@latest`, and waits until it is accepted.
 ///
 /// # Errors
 /// When the target cannot be restored, the user does not confirm, another restore is running, or the operator rejects
@@ -54,12 +53,12 @@ pub async fn restore_with_timeout(
     let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
         Some(_) if backup == LATEST_TARGET => check_latest_target(&cluster)?,
-        Some(moment) => check_point_in_time_target(&cluster, moment)?,
+        Some(target) => check_point_in_time_target(&cluster, target)?,
         None => check_backup_target(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
         let resume = session.format_command("resume", name);
-        return Err(PluginError::Refused(format!("{name} is paused: run {resume} first")));
+        return reject(format!("{name} is paused: run {resume} first"));
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         PluginError::Refused(format!(
@@ -67,15 +66,13 @@ pub async fn restore_with_timeout(
              spec.bootstrap.restore.backupRef"
         ))
     })?;
-    let question = format!(
+    let prompt = format!(
         "{name} in {}{to}. Its current data is backed up first; writes after that backup are \
          lost, and the cluster is unavailable until the restore finishes",
         session.namespace
     );
-    if !is_sure(&question) {
-        return Err(PluginError::Refused(
-            "nothing was changed; confirm at the prompt, or pass --yes".to_owned(),
-        ));
+    if !is_sure(&prompt) {
+        return reject("nothing was changed; confirm at the prompt, or pass --yes");
     }
     let value = format!("{id}/{backup}");
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
@@ -88,7 +85,7 @@ pub async fn restore_with_timeout(
 fn check_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
         let why = "@latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
-        return Err(PluginError::Refused(why.to_owned()));
+        return reject(why);
     }
     check_decryption_key(cluster)?;
     Ok(" will be restored to the highest revision in the backup store".to_owned())
@@ -99,22 +96,22 @@ fn check_decryption_key(cluster: &EtcdCluster) -> Result<(), PluginError> {
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
         let why =
             format!("the stored backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
-        return Err(PluginError::Refused(why));
+        return reject(why);
     }
     Ok(())
 }
 
-fn check_point_in_time_target(cluster: &EtcdCluster, moment: &str) -> Result<String, PluginError> {
-    let moment: RestoreTarget =
-        moment.parse().map_err(|it: InvalidRestoreTarget| PluginError::Refused(it.to_string()))?;
+fn check_point_in_time_target(cluster: &EtcdCluster, target: &str) -> Result<String, PluginError> {
+    let target: RestoreTarget =
+        target.parse().map_err(|it: InvalidRestoreTarget| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = "point-in-time recovery needs spec.backup.continuous, which is not set: name an \
              EtcdBackup or @latest";
-        return Err(PluginError::Refused(why.to_owned()));
+        return reject(why);
     }
     check_decryption_key(cluster)?;
-    Ok(match moment {
+    Ok(match target {
         RestoreTarget::Revision(revision) => format!(" will be restored to revision {revision}"),
         RestoreTarget::Time(time) => format!(" will be restored to {time}"),
     })
@@ -141,15 +138,15 @@ async fn check_backup_target(
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
         let why = format!("EtcdBackup {backup} is not complete ({phase}) {why}");
-        return Err(PluginError::Refused(why));
+        return reject(why);
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
         let why =
             format!("EtcdBackup {backup} {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
-        return Err(PluginError::Refused(why));
+        return reject(why);
     }
-    let made = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
+    let completed = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();
-    Ok(format!("{other} will be restored to {made} (revision {revision})"))
+    Ok(format!("{other} will be restored to {completed} (revision {revision})"))
 }

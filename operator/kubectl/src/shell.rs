@@ -19,7 +19,7 @@ use tokio::{
 };
 
 pub use crate::compat::shell::*;
-use crate::{PluginError, Session, io_error, kube_error, print_to_stderr};
+use crate::{PluginError, Session, io_error, kube_error, print_to_stderr, reject};
 
 /// The etcd user and member that the shell connects with.
 #[derive(Clone, Debug, Default)]
@@ -37,13 +37,13 @@ pub struct ShellOptions {
 pub async fn run_shell(
     session: &Session,
     name: &str,
-    way: &ShellOptions,
+    options: &ShellOptions,
     command: &[String],
 ) -> Result<ExitStatus, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let uses_tls = cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
     let scheme = if uses_tls { "https" } else { "http" };
-    let ports = ports::open_local_ports(session, &cluster, way.member.as_deref()).await?;
+    let ports = ports::open_local_ports(session, &cluster, options.member.as_deref()).await?;
     let endpoints = ports.iter().map(|port| format!("{scheme}://127.0.0.1:{port}"));
     let endpoints = endpoints.collect::<Vec<_>>().join(",");
     let own_shell = std::env::var("SHELL").unwrap_or_else(|_| "/bin/sh".to_owned());
@@ -60,7 +60,8 @@ pub async fn run_shell(
     let folder = tempfile::tempdir()
         .map_err(io_error("create a temporary directory for the certificate"))?;
     if uses_tls {
-        write_tls_files(session, name, way.user.as_deref(), folder.path(), &mut process).await?;
+        write_tls_files(session, name, options.user.as_deref(), folder.path(), &mut process)
+            .await?;
     }
     if command.is_empty() {
         check_shell_keeps_endpoints(&own_shell, &endpoints).await?;
@@ -96,25 +97,24 @@ async fn run_ignoring_signals(
     }
 }
 
-/// Checks that the shell's startup files do not override `ETCDCTL_ENDPOINTS`, which would send `etcdctl del` to another
-/// cluster.
+/// Checks that the shell's startup files keep `ETCDCTL_ENDPOINTS`; otherwise `etcdctl del` would hit another cluster.
 async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(), PluginError> {
     let mut probe = Command::new(shell);
     probe
         .args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""])
         .env("ETCDCTL_ENDPOINTS", endpoints);
-    let said = probe.stdin(Stdio::null()).stderr(Stdio::null()).output().await;
-    let said = said.map_err(io_error(format!("run {shell}")))?.stdout;
-    let said = String::from_utf8_lossy(&said);
-    let has = said.lines().last().unwrap_or_default();
-    if has == endpoints {
+    let printed = probe.stdin(Stdio::null()).stderr(Stdio::null()).output().await;
+    let printed = printed.map_err(io_error(format!("run {shell}")))?.stdout;
+    let printed = String::from_utf8_lossy(&printed);
+    let actual = printed.lines().last().unwrap_or_default();
+    if actual == endpoints {
         return Ok(());
     }
-    Err(PluginError::Refused(format!(
-        "{shell} sets ETCDCTL_ENDPOINTS to {has:?} at startup, so etcdctl would connect to \
+    reject(format!(
+        "{shell} sets ETCDCTL_ENDPOINTS to {actual:?} at startup, so etcdctl would connect to \
          another cluster: pass the command directly, as in `kubectl etcd shell NAME -- etcdctl \
          get / --prefix`"
-    )))
+    ))
 }
 
 /// Writes the CA, client certificate and key to `folder`, and points the `ETCDCTL_*` variables at them.
@@ -156,7 +156,6 @@ async fn certificate_covers_loopback(session: &Session, name: &str) -> bool {
     let Ok(secret) = secrets.get(&format!("{name}-tls")).await else { return true };
     let data = secret.data.unwrap_or_default();
     let text = |key: &str| data.get(key).map(|it| String::from_utf8_lossy(&it.0).into_owned());
-    let (Some(shown), Some(authority)) = (text("tls.crt"), text("ca.crt")) else { return true };
-    TlsClient::from_server_certificate(&[authority], None, &shown, &["127.0.0.1".to_owned()])
-        .is_ok()
+    let (Some(server), Some(ca)) = (text("tls.crt"), text("ca.crt")) else { return true };
+    TlsClient::from_server_certificate(&[ca], None, &server, &["127.0.0.1".to_owned()]).is_ok()
 }

@@ -35,9 +35,9 @@ pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
         status.conditions.iter().filter(|it| needs_attention(it)).collect();
     all.sort_by_key(order);
     for condition in all {
-        let is_told = found.iter().any(|it| it.message == condition.message);
+        let is_duplicate = found.iter().any(|it| it.message == condition.message);
         // `Ready` only summarizes the other conditions.
-        if !is_told && (found.is_empty() || condition.type_ != READY) {
+        if !is_duplicate && (found.is_empty() || condition.type_ != READY) {
             found.push(condition);
         }
     }
@@ -56,13 +56,14 @@ fn needs_attention(condition: &Condition) -> bool {
 /// See [`cluster_status`].
 pub async fn cluster_status_as_json(session: &Session, name: &str) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
-    let looked = explain(&session.backend, &session.domain, &session.namespace, name).await;
-    let (seen, failed) = match looked {
-        Ok(seen) => (Some(seen), None),
+    let explained = explain(&session.backend, &session.domain, &session.namespace, name).await;
+    let (explanation, failed) = match explained {
+        Ok(explanation) => (Some(explanation), None),
         Err(failure) => (None, Some(error_chain(&failure))),
     };
-    let told = json!({"status": cluster.status, "explanation": seen, "notExplained": failed});
-    Ok(format!("{told:#}\n"))
+    let output =
+        json!({"status": cluster.status, "explanation": explanation, "notExplained": failed});
+    Ok(format!("{output:#}\n"))
 }
 
 /// Returns the human-readable status of one cluster: conditions, pending approvals, members and warning events.
@@ -72,8 +73,8 @@ pub async fn cluster_status_as_json(session: &Session, name: &str) -> Result<Str
 pub async fn cluster_status(session: &Session, name: &str) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let status = cluster.status.clone().unwrap_or_default();
-    let attention = problem_conditions(&status);
-    let mut text = format_conditions(&status, &attention, session.backend.clock.now());
+    let problems = problem_conditions(&status);
+    let mut text = format_conditions(&status, &problems, session.backend.clock.now());
     let offers = crate::approve::pending_approvals(&status);
     if !offers.is_empty() {
         text += "Pending approvals\n";
@@ -84,7 +85,7 @@ pub async fn cluster_status(session: &Session, name: &str) -> Result<String, Plu
         text.push('\n');
     }
     text += &describe_members(session, &cluster).await;
-    if !attention.is_empty() {
+    if !problems.is_empty() {
         text += &format_warning_events(session, name).await;
     }
     Ok(text)
@@ -92,7 +93,7 @@ pub async fn cluster_status(session: &Session, name: &str) -> Result<String, Plu
 
 fn format_conditions(
     status: &EtcdClusterStatus,
-    attention: &[&Condition],
+    problems: &[&Condition],
     now: Timestamp,
 ) -> String {
     let mut text = String::new();
@@ -100,13 +101,13 @@ fn format_conditions(
     if let Some(paused) = paused {
         let _ = writeln!(text, "Paused\n  {}\n", paused.message);
     }
-    if attention.is_empty() {
+    if problems.is_empty() {
         let health = status.conditions.iter().find(|it| it.type_ == DEGRADED);
         let health =
             health.map_or("the operator has not reconciled this cluster yet", |it| &it.message);
         let _ = writeln!(text, "{health}\n");
     }
-    for it in attention {
+    for it in problems {
         let since = format_age(now.duration_since(it.last_transition_time.0));
         let _ = writeln!(text, "{} ({} is {} for {since})", it.reason, it.type_, it.status);
         let _ = writeln!(text, "  {}", it.message);
@@ -133,17 +134,16 @@ pub(crate) fn format_age(time: SignedDuration) -> String {
     text
 }
 
-/// Queries the members with [`explain`]. Falls back to the members in the status if that fails, for example for lack of
-/// permissions.
+/// Queries the members with [`explain`]. If that fails, for example for lack of permissions, shows the status instead.
 async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
-    let looked = explain(&session.backend, &session.domain, &session.namespace, &name).await;
-    let why = match &looked {
-        Ok(seen) => unreachable_reason(seen).map(str::to_owned),
+    let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
+    let why = match &explained {
+        Ok(explanation) => unreachable_reason(explanation).map(str::to_owned),
         Err(failure) => Some(error_chain(failure)),
     };
-    match (looked, why) {
-        (Ok(seen), None) => seen.to_string(),
+    match (explained, why) {
+        (Ok(explanation), None) => explanation.to_string(),
         (_, why) => format!(
             "Showing the members as last seen by the operator, because they could not be \
              queried: {}\n{}",
@@ -153,10 +153,9 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     }
 }
 
-/// Returns the error if no running member responds. The port forward may be at fault, so this says nothing about their
-/// health.
-fn unreachable_reason(seen: &Explanation) -> Option<&str> {
-    let mut running = seen.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
+/// Returns the error if no running member responds. They may be healthy: the port forward can be at fault.
+fn unreachable_reason(explanation: &Explanation) -> Option<&str> {
+    let mut running = explanation.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();
     running.all(|it| it.says.starts_with("unknown")).then_some(first)
 }
@@ -167,14 +166,11 @@ async fn format_warning_events(session: &Session, name: &str) -> String {
     let Ok(list) = events.list(&ListParams::default().fields("type=Warning")).await else {
         return String::new();
     };
-    let mut about: Vec<Event> = list
-        .items
-        .into_iter()
-        .filter(|it| belongs_to_cluster(involved_object_name(it), name))
-        .collect();
-    about.sort_by_key(event_timestamp);
+    let mut events = list.items;
+    events.retain(|it| belongs_to_cluster(involved_object_name(it), name));
+    events.sort_by_key(event_timestamp);
     let mut text = String::new();
-    for event in about.iter().rev().take(MAX_WARNING_EVENTS) {
+    for event in events.iter().rev().take(MAX_WARNING_EVENTS) {
         let ago = event_timestamp(event)
             .map(|at| format_age(session.backend.clock.now().duration_since(at)));
         let object = involved_object_name(event);

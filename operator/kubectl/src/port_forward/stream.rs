@@ -13,15 +13,15 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 pub struct ForwardedStream {
     bytes: DuplexStream,
     /// The kubelet's error message, if it sends one. `None` once the stream has ended.
-    trouble: Option<BoxFuture<'static, Option<String>>>,
+    error: Option<BoxFuture<'static, Option<String>>>,
 }
 
 impl ForwardedStream {
     pub(super) fn new(
         bytes: DuplexStream,
-        trouble: impl Future<Output = Option<String>> + Send + 'static,
+        error: impl Future<Output = Option<String>> + Send + 'static,
     ) -> Self {
-        Self { bytes, trouble: Some(trouble.boxed()) }
+        Self { bytes, error: Some(error.boxed()) }
     }
 }
 
@@ -36,9 +36,8 @@ impl AsyncRead for ForwardedStream {
         if buffer.filled().len() > before || buffer.remaining() == 0 {
             return Poll::Ready(Ok(()));
         }
-        let trouble = self.trouble.take();
-        let trouble = trouble.and_then(|it| it.now_or_never()).flatten();
-        Poll::Ready(trouble.map_or(Ok(()), |words| Err(io::Error::other(words))))
+        let error = self.error.take().and_then(|it| it.now_or_never()).flatten();
+        Poll::Ready(error.map_or(Ok(()), |message| Err(io::Error::other(message))))
     }
 }
 

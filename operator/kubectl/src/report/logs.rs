@@ -5,8 +5,9 @@ use kube::{
     Api, ResourceExt,
     api::{ListParams, LogParams},
 };
-use operator::{cluster::identity::CLUSTER_UID_LABEL, error::error_chain};
+use operator::cluster::identity::CLUSTER_UID_LABEL;
 
+use super::read_failure;
 use crate::Session;
 
 /// Maximum number of lines per log. A healthy member writes a few hundred a day.
@@ -23,9 +24,7 @@ pub(super) async fn collect_logs(
     let pods = session.api::<Pod>();
     let own = pods.list(&ListParams::default().labels(&format!("{CLUSTER_UID_LABEL}={uid}"))).await;
     match own {
-        Err(failure) => {
-            parts.push(("logs".to_owned(), format!("failed to read: {}\n", error_chain(&failure))))
-        }
+        Err(failure) => parts.push(("logs".to_owned(), read_failure(&failure))),
         Ok(own) => {
             for pod in &own.items {
                 parts.extend(collect_pod_logs(&pods, pod).await);
@@ -35,21 +34,16 @@ pub(super) async fn collect_logs(
     let everywhere: Api<Pod> = Api::all(session.backend.kube.clone());
     let operators = ListParams::default().labels("app.kubernetes.io/name=etcd-operator");
     match everywhere.list(&operators).await {
-        Err(failure) => {
-            parts.push((
-                "log of the operator".to_owned(),
-                format!("failed to read: {}\n", error_chain(&failure)),
-            ));
-        }
+        Err(failure) => parts.push(("log of the operator".to_owned(), read_failure(&failure))),
         Ok(operators) => {
             for pod in &operators.items {
                 let namespace = pod.namespace().unwrap_or_default();
                 let pods: Api<Pod> = Api::namespaced(session.backend.kube.clone(), &namespace);
                 let log = fetch_log(&pods, &pod.name_any(), None, false).await;
-                let mine =
+                let relevant =
                     log.lines().filter(|line| is_relevant_line(line, &session.namespace, name));
-                let mine: String = mine.map(|line| format!("{line}\n")).collect();
-                parts.push((format!("log of the operator, {}", pod.name_any()), mine));
+                let relevant: String = relevant.map(|line| format!("{line}\n")).collect();
+                parts.push((format!("log of the operator, {}", pod.name_any()), relevant));
             }
         }
     }
@@ -81,25 +75,25 @@ async fn collect_pod_logs(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
 }
 
 async fn fetch_log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous: bool) -> String {
-    let which = LogParams {
+    let params = LogParams {
         container: container.map(str::to_owned),
         previous,
         tail_lines: Some(MAX_LOG_LINES),
         limit_bytes: Some(MAX_LOG_BYTES),
         ..LogParams::default()
     };
-    let log = pods.logs(pod, &which).await;
-    log.unwrap_or_else(|failure| format!("failed to read: {}\n", error_chain(&failure)))
+    let log = pods.logs(pod, &params).await;
+    log.unwrap_or_else(|failure| read_failure(&failure))
 }
 
 /// Whether an operator log line, in text or JSON format, is about this cluster or about no cluster.
 fn is_relevant_line(line: &str, namespace: &str, name: &str) -> bool {
-    let says = |field: &str, value: &str| {
+    let has_field = |field: &str, value: &str| {
         line.contains(&format!("{field}=\"{value}\""))
             || line.contains(&format!("\"{field}\":\"{value}\""))
     };
     let names_any = line.contains("cluster=\"") || line.contains("\"cluster\":\"");
-    !names_any || says("cluster", name) && says("namespace", namespace)
+    !names_any || has_field("cluster", name) && has_field("namespace", namespace)
 }
 
 #[cfg(test)]

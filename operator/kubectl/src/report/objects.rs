@@ -13,10 +13,10 @@ use operator::{
     EtcdCluster,
     api::{EtcdBackup, EtcdUser},
     cluster::identity::CLUSTER_UID_LABEL,
-    error::error_chain,
 };
 use serde_json::Value;
 
+use super::read_failure;
 use crate::{Session, status::belongs_to_cluster};
 
 /// The way to find the objects of one kind that belong to the cluster.
@@ -62,13 +62,13 @@ async fn list_as_yaml(
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
     let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
-    let which = match of {
+    let params = match of {
         MatchBy::Label => ListParams::default().labels(&label),
         MatchBy::Reference | MatchBy::Event => ListParams::default(),
     };
-    let list = match api.list(&which).await {
+    let list = match api.list(&params).await {
         Ok(list) => list.items,
-        Err(failure) => return format!("failed to read: {}\n", error_chain(&failure)),
+        Err(failure) => return read_failure(&failure),
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match of {
@@ -116,9 +116,9 @@ fn redact_object(object: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(redact_object),
         Value::String(text) if text.starts_with('{') => {
-            if let Ok(mut noted) = serde_json::from_str::<Value>(text) {
-                redact_object(&mut noted);
-                *text = noted.to_string();
+            if let Ok(mut embedded) = serde_json::from_str::<Value>(text) {
+                redact_object(&mut embedded);
+                *text = embedded.to_string();
             }
         }
         _ => {}

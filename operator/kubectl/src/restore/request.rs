@@ -196,7 +196,7 @@ impl RestoreRequest<'_> {
     /// Only a 4xx response proves that the API server did not store the request.
     fn classify_submit_error(&self, cause: WaitError) -> RequestError {
         if let WaitError::Annotate(error) = &cause
-            && matches!(&**error, kube::Error::Api(answer) if answer.code < 500)
+            && matches!(&**error, kube::Error::Api(status) if status.code < 500)
         {
             return RequestError::NotSubmitted(cause);
         }

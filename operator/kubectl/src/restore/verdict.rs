@@ -26,36 +26,28 @@ pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &st
     if is_replaced || find_condition(status, PROGRESSING, &[REASON_RESTORING]).is_some() {
         return Verdict::Accepted;
     }
+    let pending = find_condition(status, PROGRESSING, &[REASON_PENDING]);
     // The conditions may report a worse problem instead, so they are only a fallback for an operator or CRD without
     // `status.restore`.
     if let Some(restore) = status.restore.as_ref().filter(|it| it.phase != RestorePhase::Completed)
     {
         let message = restore.message.as_deref().unwrap_or_default();
-        match restore.phase {
-            RestorePhase::Rejected => return Verdict::Rejected(message),
-            RestorePhase::Pending if restore.blocked_since.is_some() => {
-                return Verdict::Rejected(message);
-            }
-            RestorePhase::Pending => {
-                return Verdict::Pending(
-                    find_condition(status, PROGRESSING, &[REASON_PENDING])
-                        .map_or("", |it| &it.message),
-                );
-            }
-            _ => return Verdict::Accepted,
-        }
+        return match restore.phase {
+            RestorePhase::Rejected => Verdict::Rejected(message),
+            RestorePhase::Pending if restore.blocked_since.is_some() => Verdict::Rejected(message),
+            RestorePhase::Pending => Verdict::Pending(pending.map_or("", |it| &it.message)),
+            _ => Verdict::Accepted,
+        };
     }
     let degraded = find_condition(status, DEGRADED, &[REASON_PENDING, REASON_REJECTED])
         .filter(|it| it.status == "True");
     if let Some(rejection) = degraded {
         return Verdict::Rejected(&rejection.message);
     }
-    find_condition(status, PROGRESSING, &[REASON_PENDING])
-        .map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
+    pending.map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
 }
 
-/// Whether a restore is running. When `Progressing` reports one step of the restore, `Degraded` still has the reason
-/// `Restoring`.
+/// Whether a restore is running. While `Progressing` names one of its steps, `Degraded` has the reason `Restoring`.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     [PROGRESSING, DEGRADED]
         .iter()
@@ -77,7 +69,7 @@ mod tests {
 
     use super::{Verdict::*, *};
 
-    fn status_with_conditions(
+    fn status_with(
         id: Option<&str>,
         progressing: &str,
         degraded: (&str, &str),
@@ -114,33 +106,21 @@ mod tests {
             (Some("a"), REASON_PENDING, ("True", REASON_PENDING), Rejected(DEGRADED)),
             (Some("a"), "UpToDate", ("True", REASON_REJECTED), Rejected(DEGRADED)),
         ] {
-            let status = status_with_conditions(id, progressing, degraded);
-            assert_eq!(
-                restore_verdict(&status, "a"),
-                expected,
-                "{id:?} {progressing} {degraded:?}"
-            );
+            let status = status_with(id, progressing, degraded);
+            let verdict = restore_verdict(&status, "a");
+            assert_eq!(verdict, expected, "{id:?} {progressing} {degraded:?}");
         }
     }
 
     #[test]
     fn a_restore_is_running_while_progressing_names_one_of_its_steps() {
-        assert!(is_restoring(&status_with_conditions(
-            Some("a"),
-            "AnyStep",
-            ("False", REASON_RESTORING)
-        )));
-        assert!(!is_restoring(&status_with_conditions(
-            Some("a"),
-            REASON_PENDING,
-            ("True", REASON_PENDING)
-        )));
+        assert!(is_restoring(&status_with(Some("a"), "AnyStep", ("False", REASON_RESTORING))));
+        assert!(!is_restoring(&status_with(Some("a"), REASON_PENDING, ("True", REASON_PENDING))));
     }
 
     #[test]
     fn a_rejection_is_seen_while_the_conditions_report_another_problem() {
-        let mut status =
-            status_with_conditions(Some("a"), "MemberUnhealthy", ("True", "MemberUnhealthy"));
+        let mut status = status_with(Some("a"), "MemberUnhealthy", ("True", "MemberUnhealthy"));
         let (phase, message) = (RestorePhase::Rejected, Some("too late".to_owned()));
         status.restore =
             Some(operator::api::RestoreStatus { phase, message, ..Default::default() });

@@ -5,7 +5,7 @@ use kube::ResourceExt;
 use operator::{EtcdCluster, cluster::identity::CLIENT_PORT};
 use tokio::{io::copy_bidirectional, net::TcpListener};
 
-use crate::{PluginError, Session, io_error, lifecycle, port_forward::PortForwarder};
+use crate::{PluginError, Session, io_error, lifecycle, port_forward::PortForwarder, reject};
 
 /// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
 pub(super) async fn open_local_ports(
@@ -19,37 +19,34 @@ pub(super) async fn open_local_ports(
     if let Some(member) = member {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let wanted = lifecycle::find_member(&name, member, &names)?;
-        found.retain(|pod| pod.name_any() == wanted);
+        let selected = lifecycle::find_member(&name, member, &names)?;
+        found.retain(|pod| pod.name_any() == selected);
     }
-    let runs =
+    let is_running =
         |pod: &&Pod| pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Running");
     let mut ports = Vec::new();
-    for pod in found.iter().filter(runs) {
+    for pod in found.iter().filter(is_running) {
         let listener =
             TcpListener::bind(("127.0.0.1", 0)).await.map_err(io_error("open a port"))?;
         ports.push(listener.local_addr().map_err(io_error("open a port"))?.port());
-        tokio::spawn(forward_connections(
-            listener,
-            PortForwarder::new(pods.clone()),
-            pod.name_any(),
-        ));
+        let forwarder = PortForwarder::new(pods.clone());
+        tokio::spawn(forward_connections(listener, forwarder, pod.name_any()));
     }
     if ports.is_empty() {
         let status = session.format_command("status", &name);
         let why = format!("no member of {name} is running; run {status} to see why");
-        return Err(PluginError::Refused(why));
+        return reject(why);
     }
     Ok(ports)
 }
 
 async fn forward_connections(listener: TcpListener, to: PortForwarder, pod: String) {
-    while let Ok((mut here, _)) = listener.accept().await {
+    while let Ok((mut local, _)) = listener.accept().await {
         let (to, pod) = (to.clone(), pod.clone());
         tokio::spawn(async move {
             match to.connect_to_pod(&pod, CLIENT_PORT).await {
                 // Copy until the connection closes. Errors only end this connection.
-                Ok(mut there) => drop(copy_bidirectional(&mut here, &mut there).await),
+                Ok(mut remote) => drop(copy_bidirectional(&mut local, &mut remote).await),
                 Err(failure) => crate::print_to_stderr(&failure.to_string()),
             }
         });
