@@ -57,14 +57,10 @@ pub fn compare(options: &ByHand) -> Result<(), Box<dyn Error>> {
     };
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {
-        operator.push(
-            time_operator(&world, &scenario)
-                .map_err(|error| format!("scale with the operator: {error}"))?,
-        );
-        script.push(
-            time_script(options)
-                .map_err(|error| format!("scale with {}: {error}", options.script.display()))?,
-        );
+        let seconds = time_operator(&world, &scenario);
+        operator.push(seconds.map_err(|error| format!("scale with the operator: {error}"))?);
+        let (seconds, path) = (time_script(options), options.script.display());
+        script.push(seconds.map_err(|error| format!("scale with {path}: {error}"))?);
         println!("round {round} of {} done", options.rounds);
     }
     println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");

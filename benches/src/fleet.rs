@@ -10,15 +10,14 @@ use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api, Client,
-    api::{ObjectMeta, Patch, PatchParams, PostParams},
+    api::{Patch, PatchParams, PostParams},
     runtime::wait::{self, await_condition},
 };
 use operator::api::{EtcdCluster, Phase};
 use serde_json::json;
 use tokio::time::Instant;
 
-/// The number of clusters per namespace. Controllers scan whole namespaces, so a single namespace would be an
-/// unrealistic load.
+/// Controllers scan whole namespaces, so putting all clusters in one would be an unrealistic load.
 const CLUSTERS_PER_NAMESPACE: usize = 20;
 /// The maximum number of clusters created concurrently, which a control plane on one core can keep up with.
 const MAX_CONCURRENT_LAUNCHES: usize = 50;
@@ -64,15 +63,9 @@ impl Fleet {
     pub async fn launch(&self) -> Result<(), FleetError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         for number in (0..self.count).step_by(CLUSTERS_PER_NAMESPACE) {
-            let namespace = Namespace {
-                metadata: ObjectMeta {
-                    name: Some(namespace_name(number)),
-                    ..ObjectMeta::default()
-                },
-                ..Namespace::default()
-            };
-            let params = PostParams::default();
-            namespaces.create(&params, &namespace).await?;
+            let mut namespace = Namespace::default();
+            namespace.metadata.name = Some(namespace_name(number));
+            namespaces.create(&PostParams::default(), &namespace).await?;
         }
         let launches = stream::iter(0..self.count).map(|number| self.launch_one(number));
         let launches = launches.buffer_unordered(MAX_CONCURRENT_LAUNCHES);
@@ -92,13 +85,12 @@ impl Fleet {
             });
         }
         let cluster = serde_json::from_value(cluster).map_err(kube::Error::SerdeError)?;
-        let params = PostParams::default();
-        clusters.create(&params, &cluster).await?;
-        let runs = |cluster: Option<&EtcdCluster>| {
+        clusters.create(&PostParams::default(), &cluster).await?;
+        let is_running = |cluster: Option<&EtcdCluster>| {
             let status = cluster.and_then(|cluster| cluster.status.as_ref());
             status.is_some_and(|it| it.phase == Phase::Running && it.ready_replicas == self.members)
         };
-        await_condition(clusters, &name, runs).await?;
+        await_condition(clusters, &name, is_running).await?;
         Ok(())
     }
 
@@ -109,7 +101,7 @@ impl Fleet {
     ///
     /// Fails if an API request or a watch fails.
     pub async fn measure_edit_latencies(&self, times: usize) -> Result<Vec<Duration>, FleetError> {
-        let mut took = Vec::new();
+        let mut latencies = Vec::new();
         for time in 0..times {
             let (lap, number) = (time / self.count, time % self.count);
             let (clusters, name) = (self.cluster_api(number), cluster_name(number));
@@ -117,15 +109,15 @@ impl Fleet {
             let spec = json!({"spec": {"storage": {"retentionPolicy": policy}}});
             let (patch, params) = (Patch::Merge(spec), PatchParams::default());
             let changed = clusters.patch(&name, &params, &patch).await?;
-            let began = Instant::now();
-            let answered = |cluster: Option<&EtcdCluster>| {
+            let start = Instant::now();
+            let is_observed = |cluster: Option<&EtcdCluster>| {
                 let status = cluster.and_then(|cluster| cluster.status.as_ref());
                 status.is_some_and(|it| it.observed_generation >= changed.metadata.generation)
             };
-            await_condition(clusters, &name, answered).await?;
-            took.push(began.elapsed());
+            await_condition(clusters, &name, is_observed).await?;
+            latencies.push(start.elapsed());
         }
-        Ok(took)
+        Ok(latencies)
     }
 
     fn cluster_api(&self, number: usize) -> Api<EtcdCluster> {

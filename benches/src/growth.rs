@@ -33,18 +33,18 @@ impl ScalingCurve {
     }
 
     fn points(self) -> Vec<(f64, Idle)> {
-        let usual = Idle { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
+        let base = Idle { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
         match self {
             Self::Clusters => [1, 10, 100, 1000]
                 .map(|clusters| {
-                    (clusters as f64, Idle { clusters, members: 1, minutes: 10, ..usual })
+                    (clusters as f64, Idle { clusters, members: 1, minutes: 10, ..base })
                 })
                 .to_vec(),
             Self::Members => {
-                [1, 3, 5, 9].map(|members| (f64::from(members), Idle { members, ..usual })).to_vec()
+                [1, 3, 5, 9].map(|members| (f64::from(members), Idle { members, ..base })).to_vec()
             }
             Self::Days => [1, 24, 24 * 30]
-                .map(|hours| (hours as f64 / 24.0, Idle { minutes: hours * 60, ..usual }))
+                .map(|hours| (hours as f64 / 24.0, Idle { minutes: hours * 60, ..base }))
                 .to_vec(),
         }
     }
@@ -62,9 +62,9 @@ pub fn report(only: &[ScalingCurve], folder: &Path) -> Result<(), Box<dyn Error>
         let mut points = Vec::new();
         println!("{}", table_header(curve));
         for (x, idle) in curve.points() {
-            let took = measure_in_subprocess(idle)?;
-            println!("{}", table_row(x, idle, &took));
-            points.push(json!({"idle": idle, "took": took}));
+            let measured = measure_in_subprocess(idle)?;
+            println!("{}", table_row(x, idle, &measured));
+            points.push(json!({"idle": idle, "took": measured}));
             let file = folder.join(format!("{}.json", curve.name()));
             fs::write(file, serde_json::to_string_pretty(&points)?)?;
         }
@@ -95,11 +95,8 @@ pub fn measure_in_subprocess(idle: Idle) -> Result<IdleMeasurements, Box<dyn Err
     }
     let output = command.stderr(std::process::Stdio::inherit()).output()?;
     if !output.status.success() {
-        return Err(format!(
-            "measure {} clusters of {} members: {}",
-            idle.clusters, idle.members, output.status
-        )
-        .into());
+        let (Idle { clusters, members, .. }, status) = (idle, output.status);
+        return Err(format!("measure {clusters} clusters of {members} members: {status}").into());
     }
     Ok(serde_json::from_slice(&output.stdout)?)
 }
@@ -118,17 +115,17 @@ fn table_header(curve: ScalingCurve) -> String {
     )
 }
 
-fn table_row(x: f64, idle: Idle, took: &IdleMeasurements) -> String {
+fn table_row(x: f64, idle: Idle, measured: &IdleMeasurements) -> String {
     format!(
         "{x:>8.3} {:>10.1} {:>12.2} {:>12.0} {:>8.0} {:>12.2} {:>8} {:>8.1} {:>8.1}",
-        took.launch_s,
-        took.idle_core_s,
-        idle.minutes as f64 * 60.0 / took.idle_core_s,
-        took.peak_mib,
-        took.requests as f64 / idle.minutes as f64,
-        took.writes,
-        quantile(&took.answers_ms, 0.5),
-        quantile(&took.answers_ms, 0.99),
+        measured.launch_s,
+        measured.idle_core_s,
+        idle.minutes as f64 * 60.0 / measured.idle_core_s,
+        measured.peak_mib,
+        measured.requests as f64 / idle.minutes as f64,
+        measured.writes,
+        quantile(&measured.answers_ms, 0.5),
+        quantile(&measured.answers_ms, 0.99),
     )
 }
 

@@ -67,11 +67,12 @@ impl Idle {
 
     /// Returns simulation options with enough IP addresses for every member and node.
     fn simulation_options(&self) -> SimulationOptions {
-        let usual = SimulationOptions::new(1);
+        let defaults = SimulationOptions::new(1);
         let addresses = u16::try_from(self.pod_count() + self.node_count() + EXTRA_ADDRESSES)
             .unwrap_or(u16::MAX);
-        let net = SimNetOptions { addresses: addresses.max(usual.net.addresses), ..usual.net };
-        SimulationOptions { net, ..usual }
+        let net =
+            SimNetOptions { addresses: addresses.max(defaults.net.addresses), ..defaults.net };
+        SimulationOptions { net, ..defaults }
     }
 }
 
@@ -115,23 +116,19 @@ pub fn run_idle_benchmark(idle: Idle) -> IdleMeasurements {
         let counter = CallCounter::default();
         let client = world.private_kube_client(user, "user", &counter).await;
         let client = client.expect("a port for a user");
-        measure_fleet(
-            idle,
-            &operator,
-            &Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups),
-        )
-        .await
+        let fleet = Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups);
+        measure_fleet(idle, &operator, &fleet).await
     };
     simulate_with(idle.simulation_options(), body)
         .unwrap_or_else(|failed| panic!("failed to {failed}"))
 }
 
 async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMeasurements {
-    let (began, core) = (Instant::now(), process_cpu_time());
+    let (start, core) = (Instant::now(), process_cpu_time());
     let mut progress = Progress::on_stderr();
     progress.show(&format!("launching {} clusters", idle.clusters));
     fleet.launch().await.unwrap_or_else(|failed| panic!("failed to {failed}"));
-    let (launched, launched_core) = (began.elapsed(), process_cpu_time());
+    let (launched, launched_core) = (start.elapsed(), process_cpu_time());
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
@@ -141,9 +138,9 @@ async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMe
         sleep(Duration::from_secs(60)).await;
     }
     let (after, idled_core) = (operator_calls(operator), process_cpu_time());
-    let answers = fleet.measure_edit_latencies(idle.changes).await;
-    let mut answers = answers.unwrap_or_else(|failed| panic!("failed to {failed}"));
-    answers.sort_unstable();
+    let latencies = fleet.measure_edit_latencies(idle.changes).await;
+    let mut latencies = latencies.unwrap_or_else(|failed| panic!("failed to {failed}"));
+    latencies.sort_unstable();
     let sum = |calls: &CallCounts| calls.kubernetes.values().sum::<u64>();
     let etcd = |calls: &CallCounts| calls.etcd.values().sum::<u64>();
     IdleMeasurements {
@@ -153,7 +150,7 @@ async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMe
         requests: sum(&after) - sum(&before),
         writes: after.writes() - before.writes(),
         etcd_calls: etcd(&after) - etcd(&before),
-        answers_ms: answers.iter().map(|it| it.as_secs_f64() * 1e3).collect(),
+        answers_ms: latencies.iter().map(|it| it.as_secs_f64() * 1e3).collect(),
         peak_mib: memory_mib("self", "VmHWM:").unwrap_or(f64::NAN),
     }
 }

@@ -1,5 +1,4 @@
-//! Shared fixtures and measurements for benchmarks of the planner and the simulator. See `README.md` for how to read
-//! the results.
+//! Fixtures and measurements for benchmarks of the planner and the simulator. `README.md` explains the results.
 
 pub mod api;
 pub mod by_hand;

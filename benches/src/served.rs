@@ -88,8 +88,8 @@ async fn measure_operator(
     let kubeconfig = folder.path().join("kubeconfig");
     let _world = start_simulator(&programs.simulator, &kubeconfig, idle).await?;
     let client = client_from_kubeconfig(&kubeconfig).await?;
-    let definitions = Api::all(client.clone());
-    definitions.create(&PostParams::default(), &operator::crd()).await?;
+    let crds = Api::all(client.clone());
+    crds.create(&PostParams::default(), &operator::crd()).await?;
 
     // Let the OS pick a free port. It is unlikely to be taken before the operator binds it.
     let metrics = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
@@ -102,9 +102,9 @@ async fn measure_operator(
     );
     let process = operator.0.id().to_string();
     let fleet = Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups);
-    let began = Instant::now();
+    let start = Instant::now();
     fleet.launch().await?;
-    let launch_s = began.elapsed().as_secs_f64();
+    let launch_s = start.elapsed().as_secs_f64();
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
@@ -112,8 +112,8 @@ async fn measure_operator(
     sleep(Duration::from_secs(idle.minutes * 60)).await;
     let after = RequestCounts::scrape(&metrics).await?;
     let operator_mib = memory_mib(&process, "VmRSS:").unwrap_or(f64::NAN);
-    let mut answers = fleet.measure_edit_latencies(idle.changes).await?;
-    answers.sort_unstable();
+    let mut latencies = fleet.measure_edit_latencies(idle.changes).await?;
+    latencies.sort_unstable();
     let minutes = idle.minutes as f64;
     Ok(OperatorMeasurements {
         launch_s,
@@ -121,7 +121,7 @@ async fn measure_operator(
         operator_peak_mib: memory_mib(&process, "VmHWM:").unwrap_or(f64::NAN),
         requests_per_minute: (after.all - before.all) / minutes,
         writes_per_minute: (after.writes - before.writes) / minutes,
-        answers_ms: answers.iter().map(|it| it.as_secs_f64() * 1e3).collect(),
+        answers_ms: latencies.iter().map(|it| it.as_secs_f64() * 1e3).collect(),
     })
 }
 

@@ -73,12 +73,8 @@ pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
 fn measure_idle_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
     let hour = Idle { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
     let took = measure_in_subprocess(hour)?;
-    let seconds = 3600.0 / took.idle_core_s;
-    Ok(vec![TargetResult::at_least(
-        "simulated seconds per CPU second, 3 idle members",
-        10_000.0,
-        seconds,
-    )])
+    let what = "simulated seconds per CPU second, 3 idle members";
+    Ok(vec![TargetResult::at_least(what, 10_000.0, 3600.0 / took.idle_core_s)])
 }
 
 fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
@@ -86,7 +82,7 @@ fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
     let all = (1..).map(|seed| (seed, generate::scenario(seed, &kinds)));
     let (_, core) = run_scenarios(all.clone().take(SCENARIO_COUNT));
     let runs = SCENARIO_COUNT as f64 * 60.0 / core.as_secs_f64();
-    let of_five = all.filter(|(_, story)| story.cluster.size == 5);
+    let of_five = all.filter(|(_, scenario)| scenario.cluster.size == 5);
     let (simulated_five, core_five) = run_scenarios(of_five.take(SCENARIO_COUNT / 3));
     Ok(vec![
         TargetResult::at_least(
@@ -99,10 +95,10 @@ fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
 }
 
 /// Runs the scenarios and returns the total simulated time and CPU time.
-fn run_scenarios(stories: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
+fn run_scenarios(seeded: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
     let (mut simulated, mut core) = (Duration::ZERO, Duration::ZERO);
-    for (seed, story) in stories {
-        let (ended, took) = measure_cpu_time(|| run_attempt(&story, seed));
+    for (seed, scenario) in seeded {
+        let (ended, took) = measure_cpu_time(|| run_attempt(&scenario, seed));
         simulated += Duration::from_millis(ended.world_ms);
         core += took;
     }
@@ -118,33 +114,21 @@ fn measure_model_checker() -> Result<Vec<TargetResult>, Box<dyn Error>> {
         states: usize::MAX,
     };
     let (found, took) = measure_cpu_time(|| search(&bounds, &plan, &mut |_| {}));
-    let row = TargetResult::at_least(
-        "model checker states per CPU second",
-        1_000_000.0,
-        found.progress.states as f64 / took.as_secs_f64(),
-    );
-    Ok(vec![row])
+    let rate = found.progress.states as f64 / took.as_secs_f64();
+    Ok(vec![TargetResult::at_least("model checker states per CPU second", 1_000_000.0, rate)])
 }
 
 fn measure_idle_fleet() -> Result<Vec<TargetResult>, Box<dyn Error>> {
-    let took = measure_in_subprocess(Idle {
-        clusters: 1000,
-        members: 1,
-        minutes: 10,
-        changes: 100,
-        backups: true,
-    })?;
+    let fleet = Idle { clusters: 1000, members: 1, minutes: 10, changes: 100, backups: true };
+    let took = measure_in_subprocess(fleet)?;
     let writes = took.writes as f64 / 10.0;
     println!(
         "1 000 idle clusters: a spec edit is reconciled in {:.0} ms (p50), {:.0} ms (p99)",
         quantile(&took.answers_ms, 0.5),
         quantile(&took.answers_ms, 0.99)
     );
-    Ok(vec![TargetResult::at_most(
-        "writes to the API server per minute, 1 000 idle clusters",
-        0.0,
-        writes,
-    )])
+    let what = "writes to the API server per minute, 1 000 idle clusters";
+    Ok(vec![TargetResult::at_most(what, 0.0, writes)])
 }
 
 fn format_number(value: f64) -> String {

@@ -39,15 +39,13 @@ pub struct ConvergenceFailure {
 
 /// Checks convergence and remembers, for each schedule, the states that are known to converge.
 pub struct ConvergenceChecker {
-    by_order: [(Schedule, FingerprintSet); 2],
+    by_schedule: [(Schedule, FingerprintSet); 2],
 }
 
 impl ConvergenceChecker {
     pub fn new() -> Self {
-        Self {
-            by_order: [Schedule::World, Schedule::Operator]
-                .map(|order| (order, FingerprintSet::new())),
-        }
+        let schedules = [Schedule::World, Schedule::Operator];
+        Self { by_schedule: schedules.map(|schedule| (schedule, FingerprintSet::new())) }
     }
 
     /// Runs `world` without further faults until it matches the spec, once for each schedule.
@@ -60,23 +58,23 @@ impl ConvergenceChecker {
         world: &World,
         decisions: &mut DecisionCache<'_>,
     ) -> Result<(), ConvergenceFailure> {
-        let calmed = without_faults(world);
-        if is_only_volume_terminating(&calmed) {
+        let start = without_faults(world);
+        if is_only_volume_terminating(&start) {
             return Ok(());
         }
-        for (order, well) in &mut self.by_order {
-            let mut world = calmed;
-            let (mut way, mut taken) = (Vec::new(), Vec::new());
+        for (schedule, converging) in &mut self.by_schedule {
+            let mut world = start;
+            let (mut path, mut taken) = (Vec::new(), Vec::new());
             loop {
-                let print = PackedWorld::new(&world).fingerprint();
+                let fingerprint = PackedWorld::new(&world).fingerprint();
                 // A permanent quorum loss needs a user-approved recovery, which is not modelled.
-                if well.contains(print) || world.is_quorum_permanently_lost() {
+                if converging.contains(fingerprint) || world.is_quorum_permanently_lost() {
                     break;
                 }
-                way.push(print);
-                let end = match next_step(&world, *order, decisions) {
+                path.push(fingerprint);
+                let end = match next_step(&world, *schedule, decisions) {
                     Some((step, Err(broken))) => (Some(step), broken),
-                    Some((step, Ok(next))) if way.len() < MAX_RUN_STEPS => {
+                    Some((step, Ok(next))) if path.len() < MAX_RUN_STEPS => {
                         taken.push((step, world));
                         world = next;
                         continue;
@@ -87,8 +85,8 @@ impl ConvergenceChecker {
                 taken.extend(end.0.map(|step| (step, world)));
                 return Err(ConvergenceFailure { taken, broken: end.1 });
             }
-            for print in way {
-                well.insert(print);
+            for fingerprint in path {
+                converging.insert(fingerprint);
             }
         }
         Ok(())
@@ -107,29 +105,29 @@ fn is_only_volume_terminating(world: &World) -> bool {
 
 /// Returns `world` with fresh caches, a valid spec, no pending proposal and no fault or edit budget.
 fn without_faults(world: &World) -> World {
-    let mut calmed = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
-    calmed.kube.bad = false;
-    match calmed.pending {
-        Some(change) => commit_pending_change(&calmed, change),
-        None => calmed,
+    let mut start = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
+    start.kube.bad = false;
+    match start.pending {
+        Some(change) => commit_pending_change(&start, change),
+        None => start,
     }
 }
 
 fn next_step(
     world: &World,
-    order: Schedule,
+    schedule: Schedule,
     decisions: &mut DecisionCache<'_>,
 ) -> Option<(Step, StepResult)> {
-    let mut look = |age| {
-        let calm = ReconcilePass::fault_free(age);
-        Some((Step::Pass(calm), run_pass(world, calm, decisions)?))
+    let mut reconcile = |age| {
+        let pass = ReconcilePass::fault_free(age);
+        Some((Step::Pass(pass), run_pass(world, pass, decisions)?))
     };
-    let going_on = match order {
-        Schedule::World => next_environment_step(world).or_else(|| look(StateAge::Settled)),
-        Schedule::Operator => look(StateAge::Settled).or_else(|| next_environment_step(world)),
+    let next_enabled = match schedule {
+        Schedule::World => next_environment_step(world).or_else(|| reconcile(StateAge::Settled)),
+        Schedule::Operator => reconcile(StateAge::Settled).or_else(|| next_environment_step(world)),
     };
     // Timeouts expire only when no other step is enabled.
-    going_on.or_else(|| look(StateAge::Old))
+    next_enabled.or_else(|| reconcile(StateAge::Old))
 }
 
 fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
@@ -148,8 +146,8 @@ fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
 /// Whether the cluster matches the spec and the planner has nothing to do or wait for.
 fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
     let size = usize::from(world.kube.size);
-    let picture = OperatorView::from_world(world, StateAge::Settled, None);
-    let as_wanted = if size == 0 {
+    let view = OperatorView::from_world(world, StateAge::Settled, None);
+    let matches_spec = if size == 0 {
         world.kube.slots.iter().all(|seen| seen.pod == Pod::None)
     } else {
         let set = StatefulSetState { replicas: world.kube.size, template: Template::Good };
@@ -157,14 +155,10 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
             && world.kube.set == Some(set)
             && ordinals().all(|slot| {
                 let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
-                if slot < size {
-                    is_healthy_voter(member, seen)
-                } else {
-                    is_slot_empty(member, seen)
-                }
+                if slot < size { is_healthy_voter(member, seen) } else { is_vacant(member, seen) }
             })
     };
-    as_wanted && decisions.decision_for(&picture).settled
+    matches_spec && decisions.decision_for(&view).settled
 }
 
 fn is_healthy_voter(member: &MemberState, seen: &KubeSlot) -> bool {
@@ -175,14 +169,14 @@ fn is_healthy_voter(member: &MemberState, seen: &KubeSlot) -> bool {
         && !seen.record.learner
 }
 
-fn is_slot_empty(member: &MemberState, seen: &KubeSlot) -> bool {
+fn is_vacant(member: &MemberState, seen: &KubeSlot) -> bool {
     member.role == Role::None
         && (seen.pod, seen.claim, seen.file) == (Pod::None, Claim::None, File::None)
         && seen.record.whom == Whom::Nobody
 }
 
 fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
-    let picture = OperatorView::from_world(world, StateAge::Old, None);
-    let words = decisions.describe_plan(&picture);
-    format!("{world}\n     operator's plan after ten minutes: {words}")
+    let view = OperatorView::from_world(world, StateAge::Old, None);
+    let plan = decisions.describe_plan(&view);
+    format!("{world}\n     operator's plan after ten minutes: {plan}")
 }

@@ -1,5 +1,4 @@
-//! Runs the real planner, audit and status code on an [`OperatorView`] and translates the result into the model's
-//! types.
+//! Runs the real planner, audit and status code on an [`OperatorView`], and converts the result to model types.
 //!
 //! Results are memoized by view, which is sound because the planner is a pure function.
 
@@ -62,9 +61,9 @@ pub struct Decision {
 
 pub struct DecisionCache<'a> {
     planner: Planner<'a>,
-    terms: Translator,
+    translator: Translator,
     learner_limit: usize,
-    by_picture: HashMap<u128, u32, BuildHasherDefault<DeterministicHasher>>,
+    by_view: HashMap<u128, u32, BuildHasherDefault<DeterministicHasher>>,
     all: Vec<Decision>,
 }
 
@@ -72,9 +71,9 @@ impl<'a> DecisionCache<'a> {
     pub fn new(planner: Planner<'a>, version: EtcdVersion) -> Self {
         Self {
             planner,
-            terms: Translator::new(version),
+            translator: Translator::new(version),
             learner_limit: version.learner_limit(),
-            by_picture: HashMap::default(),
+            by_view: HashMap::default(),
             all: Vec::new(),
         }
     }
@@ -90,15 +89,15 @@ impl<'a> DecisionCache<'a> {
     }
 
     /// Returns the decision for a view, running the planner only if it is not cached.
-    pub fn decision_for(&mut self, picture: &OperatorView) -> &Decision {
-        let key = picture.cache_key();
-        let index = match self.by_picture.get(&key) {
+    pub fn decision_for(&mut self, view: &OperatorView) -> &Decision {
+        let key = view.cache_key();
+        let index = match self.by_view.get(&key) {
             Some(index) => *index,
             None => {
-                let decision = self.compute_decision(picture);
+                let decision = self.compute_decision(view);
                 let index = u32::try_from(self.all.len()).unwrap_or(u32::MAX);
                 self.all.push(decision);
-                self.by_picture.insert(key, index);
+                self.by_view.insert(key, index);
                 index
             }
         };
@@ -106,8 +105,8 @@ impl<'a> DecisionCache<'a> {
     }
 
     /// Returns the planned action or waiting reason for a view, as text for traces.
-    pub fn describe_plan(&self, picture: &OperatorView) -> String {
-        let (_, _, plan) = self.run_planner(picture);
+    pub fn describe_plan(&self, view: &OperatorView) -> String {
+        let (_, _, plan) = self.run_planner(view);
         match (&plan.action, &plan.waiting) {
             (Some(action), _) => action.to_string(),
             (None, Some(waiting)) => format!("waits: {}", waiting.reason()),
@@ -115,25 +114,25 @@ impl<'a> DecisionCache<'a> {
         }
     }
 
-    fn run_planner(&self, picture: &OperatorView) -> (&Desired, Observed, Plan) {
-        let desired = self.terms.desired(picture);
-        let observed = self.terms.observed(picture);
+    fn run_planner(&self, view: &OperatorView) -> (&Desired, Observed, Plan) {
+        let desired = self.translator.desired(view);
+        let observed = self.translator.observed(view);
         let plan = (self.planner)(desired, &observed, NOW);
         (desired, observed, plan)
     }
 
-    fn compute_decision(&self, picture: &OperatorView) -> Decision {
-        let (desired, observed, plan) = self.run_planner(picture);
+    fn compute_decision(&self, view: &OperatorView) -> Decision {
+        let (desired, observed, plan) = self.run_planner(view);
         let mut records = [StatusRecord::NONE; MAX_MEMBERS];
         for member in report::member_statuses(desired, &observed, NOW) {
-            if let Some((slot, record)) = self.terms.parse_member_status(&member) {
+            if let Some((slot, record)) = self.translator.parse_member_status(&member) {
                 records[slot] = record;
             }
         }
         let finding = audit(desired, &observed, &plan).into_iter().next();
         Decision {
             replicas: plan.replicas.map(|count| u8::try_from(count).unwrap_or(u8::MAX)),
-            files: plan.config.as_ref().map(|files| self.terms.classify_config_files(files)),
+            files: plan.config.as_ref().map(|files| self.translator.classify_config_files(files)),
             act: plan.action.as_ref().map(to_model_action),
             seeds: match &plan.seeding {
                 Some(SeedStep::Create { cluster, .. }) => u8::try_from(cluster.members).ok(),
@@ -190,9 +189,6 @@ impl Hasher for DeterministicHasher {
     }
 
     fn write_u128(&mut self, number: u128) {
-        let bytes = number.to_le_bytes();
-        let (low, high) = bytes.split_at(8);
-        let word = |half: &[u8]| half.iter().rfold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        self.0 = hash_words(&[word(low), word(high)]);
+        self.0 = hash_words(&[number as u64, (number >> 64) as u64]);
     }
 }

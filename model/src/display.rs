@@ -23,7 +23,7 @@ impl fmt::Display for World {
 impl World {
     fn write_slot(&self, f: &mut fmt::Formatter<'_>, slot: usize) -> fmt::Result {
         let (member, seen) = (&self.members[slot], &self.kube.slots[slot]);
-        let words = [
+        let labels = [
             match member.role {
                 Role::None => "",
                 Role::Learner => "learner",
@@ -70,10 +70,10 @@ impl World {
                 (Whom::Nobody, _) => "",
             },
         ];
-        let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
-        if words.is_empty() {
+        let labels: Vec<&str> = labels.into_iter().filter(|label| !label.is_empty()).collect();
+        if labels.is_empty() {
             return Ok(());
         }
-        write!(f, "; {slot}: {}", words.join(", "))
+        write!(f, "; {slot}: {}", labels.join(", "))
     }
 }

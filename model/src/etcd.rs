@@ -40,8 +40,7 @@ impl World {
     }
 
     pub fn learner_count(&self) -> usize {
-        let learners = ordinals().filter(|slot| self.members[*slot].role == Role::Learner);
-        learners.count()
+        ordinals().filter(|slot| self.members[*slot].role == Role::Learner).count()
     }
 
     /// Applies the immediate effects of a member starting or stopping: the cluster bootstraps, or loses its leader.
@@ -61,12 +60,12 @@ impl World {
     /// Bootstraps the cluster once a majority of the members with `initial-cluster-state: new` is running. All of them
     /// become voters.
     fn try_bootstrap(&mut self) {
-        let founders = || ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
-        let running = founders().filter(|slot| self.is_running(*slot)).count();
-        if running == 0 || running < quorum(founders().count()) {
+        let initial = || ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
+        let running = initial().filter(|slot| self.is_running(*slot)).count();
+        if running == 0 || running < quorum(initial().count()) {
             return;
         }
-        for slot in founders().collect::<Vec<_>>() {
+        for slot in initial().collect::<Vec<_>>() {
             let data = if self.is_running(slot) { Data::Here } else { Data::Never };
             self.members[slot] = MemberState { role: Role::Voter, told: Told::Name, data };
         }
@@ -132,11 +131,8 @@ impl World {
         {
             self.pending = None;
         }
-        let seen = &mut self.kube.slots[slot];
-        if seen.pod == Pod::Running {
-            seen.pod = Pod::Crashed;
-        }
-        mark_member_removed(seen);
+        self.stop_container(slot);
+        mark_member_removed(&mut self.kube.slots[slot]);
         if let Some(cache) = &mut self.cache {
             mark_member_removed(&mut cache.kube.slots[slot]);
         }
@@ -174,7 +170,7 @@ impl World {
     /// Returns the pod's state after its container starts, or `None` if etcd keeps retrying to join.
     fn start_outcome(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
-        let others_run = ordinals().any(|other| {
+        let has_running_peer = ordinals().any(|other| {
             other != slot && self.members[other].role != Role::None && self.is_running(other)
         });
         Some(match self.kube.slots[slot].file {
@@ -188,7 +184,7 @@ impl World {
             // etcd exits with "has already been bootstrapped" or "no match found".
             File::New | File::Join if member.told == Told::All => Pod::SaidNoData,
             File::New => Pod::Running,
-            File::Join if others_run => Pod::Running,
+            File::Join if has_running_peer => Pod::Running,
             File::Join => return None,
         })
     }
@@ -196,32 +192,24 @@ impl World {
     /// Step: a running member publishes its client URLs to the cluster.
     pub fn publish_client_urls(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
-        let news = member.role != Role::None && member.told != Told::All;
-        (news && self.is_running(slot) && self.has_leader()).then(|| {
-            let mut world = *self;
-            world.members[slot].told = Told::All;
-            world
-        })
+        let is_due = member.role != Role::None && member.told != Told::All;
+        let can_publish = self.is_running(slot) && self.has_leader();
+        self.step_if(is_due && can_publish, |world| world.members[slot].told = Told::All)
     }
 
     /// Step: a running voter is elected leader.
     pub fn elect_leader(&self, slot: usize) -> Option<Self> {
-        let may = self.members[slot].role == Role::Voter && self.is_running(slot);
-        (may && self.leader.is_none() && self.has_quorum()).then(|| {
-            let mut world = *self;
-            world.leader = Some(ordinal_to_u8(slot));
-            world
-        })
+        let is_eligible = self.members[slot].role == Role::Voter && self.is_running(slot);
+        let can_elect = self.leader.is_none() && self.has_quorum();
+        self.step_if(is_eligible && can_elect, |world| world.leader = Some(ordinal_to_u8(slot)))
     }
 
     /// Fault: the member's data directory is emptied and its process exits.
     pub fn lose_data(&self, slot: usize) -> Option<Self> {
-        (self.members[slot].data == Data::Here).then(|| {
-            let mut world = *self;
+        self.step_if(self.members[slot].data == Data::Here, |world| {
             world.members[slot].lose_data();
             world.stop_container(slot);
             world.apply_quorum_effects();
-            world
         })
     }
 

@@ -6,30 +6,30 @@
 const EMPTY_BUCKET: u64 = 0;
 
 pub struct FingerprintSet {
-    places: Vec<u64>,
+    buckets: Vec<u64>,
     len: usize,
 }
 
 impl FingerprintSet {
     pub fn new() -> Self {
-        Self { places: vec![EMPTY_BUCKET; 1 << 12], len: 0 }
+        Self { buckets: vec![EMPTY_BUCKET; 1 << 12], len: 0 }
     }
 
     pub fn contains(&self, print: u64) -> bool {
         let print = print.max(1);
-        self.places[self.find_bucket(print)] == print
+        self.buckets[self.find_bucket(print)] == print
     }
 
     /// Adds a fingerprint. Returns `false` if it was already present.
     pub fn insert(&mut self, print: u64) -> bool {
         let print = print.max(1);
-        let place = self.find_bucket(print);
-        if self.places[place] == print {
+        let index = self.find_bucket(print);
+        if self.buckets[index] == print {
             return false;
         }
-        self.places[place] = print;
+        self.buckets[index] = print;
         self.len += 1;
-        if self.len * 8 > self.places.len() * 5 {
+        if self.len * 8 > self.buckets.len() * 5 {
             self.grow();
         }
         true
@@ -37,20 +37,20 @@ impl FingerprintSet {
 
     /// Returns the index of the bucket that holds the fingerprint, or where it would be inserted.
     fn find_bucket(&self, print: u64) -> usize {
-        let mask = self.places.len() - 1;
-        let mut place = print as usize & mask;
-        while self.places[place] != EMPTY_BUCKET && self.places[place] != print {
-            place = (place + 1) & mask;
+        let mask = self.buckets.len() - 1;
+        let mut index = print as usize & mask;
+        while self.buckets[index] != EMPTY_BUCKET && self.buckets[index] != print {
+            index = (index + 1) & mask;
         }
-        place
+        index
     }
 
     fn grow(&mut self) {
-        let larger = vec![EMPTY_BUCKET; self.places.len() * 2];
-        let before = std::mem::replace(&mut self.places, larger);
+        let larger = vec![EMPTY_BUCKET; self.buckets.len() * 2];
+        let before = std::mem::replace(&mut self.buckets, larger);
         for print in before.into_iter().filter(|print| *print != EMPTY_BUCKET) {
-            let place = self.find_bucket(print);
-            self.places[place] = print;
+            let index = self.find_bucket(print);
+            self.buckets[index] = print;
         }
     }
 }

@@ -33,36 +33,27 @@ impl World {
     pub fn scale_down(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         let beyond = slot >= usize::from(set.replicas);
-        (beyond && self.has_active_pod(slot)).then(|| self.with_pod_terminating(slot))
+        if beyond { self.delete_pod(slot) } else { None }
     }
 
     /// Fault: a pod is deleted.
     pub fn delete_pod(&self, slot: usize) -> Option<Self> {
-        self.has_active_pod(slot).then(|| self.with_pod_terminating(slot))
-    }
-
-    fn has_active_pod(&self, slot: usize) -> bool {
-        !matches!(self.kube.slots[slot].pod, Pod::None | Pod::Ending)
-    }
-
-    fn with_pod_terminating(&self, slot: usize) -> Self {
-        let mut world = *self;
-        world.kube.slots[slot].pod = Pod::Ending;
-        world.apply_quorum_effects();
-        world
+        let is_active = !matches!(self.kube.slots[slot].pod, Pod::None | Pod::Ending);
+        self.step_if(is_active, |world| {
+            world.kube.slots[slot].pod = Pod::Ending;
+            world.apply_quorum_effects();
+        })
     }
 
     /// Step: the kubelet finishes terminating a deleted pod.
     pub fn finish_pod_deletion(&self, slot: usize) -> Option<Self> {
-        (self.kube.slots[slot].pod == Pod::Ending).then(|| {
-            let mut world = *self;
+        self.step_if(self.kube.slots[slot].pod == Pod::Ending, |world| {
             let seen = &mut world.kube.slots[slot];
             seen.pod = Pod::None;
             seen.template = Template::Good;
             if let Some(cache) = &mut world.cache {
                 cache.same_pod[slot] = cache.kube.slots[slot].pod == Pod::None;
             }
-            world
         })
     }
 
@@ -70,8 +61,7 @@ impl World {
     pub fn finish_claim_deletion(&self, slot: usize) -> Option<Self> {
         let seen = self.kube.slots[slot];
         let held = !matches!(seen.pod, Pod::None | Pod::Pending);
-        (seen.claim == Claim::Going && !held).then(|| {
-            let mut world = *self;
+        self.step_if(seen.claim == Claim::Going && !held, |world| {
             let seen = &mut world.kube.slots[slot];
             seen.claim = Claim::None;
             if seen.record.volume == Volume::Same {
@@ -81,26 +71,20 @@ impl World {
             if let Some(cache) = &mut world.cache {
                 cache.same_claim[slot] = cache.kube.slots[slot].claim == Claim::None;
             }
-            world
         })
     }
 
     /// Fault: a PVC is deleted.
     pub fn delete_claim(&self, slot: usize) -> Option<Self> {
-        (self.kube.slots[slot].claim == Claim::Bound).then(|| {
-            let mut world = *self;
-            world.kube.slots[slot].claim = Claim::Going;
-            world
-        })
+        let is_bound = self.kube.slots[slot].claim == Claim::Bound;
+        self.step_if(is_bound, |world| world.kube.slots[slot].claim = Claim::Going)
     }
 
     /// Fault: a container exits for a reason unrelated to its data.
     pub fn crash_container(&self, slot: usize) -> Option<Self> {
-        self.is_running(slot).then(|| {
-            let mut world = *self;
+        self.step_if(self.is_running(slot), |world| {
             world.stop_container(slot);
             world.apply_quorum_effects();
-            world
         })
     }
 
@@ -124,11 +108,7 @@ impl World {
 
     /// Edit: the user changes `spec.size`.
     pub fn resize(&self, size: u8) -> Option<Self> {
-        (self.kube.size != size).then(|| {
-            let mut world = *self;
-            world.kube.size = size;
-            world
-        })
+        self.step_if(self.kube.size != size, |world| world.kube.size = size)
     }
 
     /// Edit: the user makes a valid change to the pod template, which outdates all existing pods.
@@ -156,11 +136,7 @@ impl World {
 
     /// Edit: the user breaks the pod template so that no member starts (`bad`), or reverts that edit.
     pub fn set_template_broken(&self, bad: bool) -> Option<Self> {
-        (self.kube.bad != bad).then(|| {
-            let mut world = *self;
-            world.kube.bad = bad;
-            world
-        })
+        self.step_if(self.kube.bad != bad, |world| world.kube.bad = bad)
     }
 
     /// Writes the StatefulSet for the operator. A template that was built from a stale cache may already be outdated.

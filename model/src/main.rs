@@ -8,7 +8,7 @@ use std::{
 };
 
 use clap::Parser;
-use model::{BrokenRule, SearchBounds, SearchProgress, SearchReport, search, trust};
+use model::{BrokenRule, MAX_MEMBERS, SearchBounds, SearchProgress, SearchReport, search, trust};
 use operator::{api::version::EtcdVersion, plan::plan};
 
 // Most of the run time is spent allocating short-lived strings.
@@ -43,39 +43,24 @@ struct Arguments {
 #[expect(clippy::disallowed_methods, reason = "progress is reported in real time")]
 fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_quietly();
-    let arguments = Arguments::parse();
-    if usize::from(arguments.sizes) > model::MAX_MEMBERS
-        || arguments.edits > 7
-        || arguments.faults > 7
-    {
-        eprintln!(
-            "--sizes must be at most {}, and --edits and --faults at most 7",
-            model::MAX_MEMBERS
-        );
+    let Arguments { sizes, edits, faults, version, states, trust } = Arguments::parse();
+    if usize::from(sizes) > MAX_MEMBERS || edits > 7 || faults > 7 {
+        eprintln!("--sizes must be at most {MAX_MEMBERS}, and --edits and --faults at most 7");
         return ExitCode::from(64);
     }
-    if arguments.trust {
-        return print_trust_report(&trust::check_rotation(
-            &trust::next_certificates,
-            arguments.edits,
-        ));
+    if trust {
+        return print_trust_report(&trust::check_rotation(&trust::next_certificates, edits));
     }
-    let bounds = SearchBounds {
-        largest: arguments.sizes,
-        edits: arguments.edits,
-        faults: arguments.faults,
-        version: arguments.version,
-        states: arguments.states,
-    };
-    let began = Instant::now();
-    let mut last = began;
+    let bounds = SearchBounds { largest: sizes, edits, faults, version, states };
+    let start = Instant::now();
+    let mut last = start;
     let report = search(&bounds, &plan, &mut |progress| {
         if last.elapsed() >= Duration::from_secs(5) {
             last = Instant::now();
-            println!("{}", progress_line(progress, began.elapsed()));
+            println!("{}", progress_line(progress, start.elapsed()));
         }
     });
-    println!("{}", progress_line(&report.progress, began.elapsed()));
+    println!("{}", progress_line(&report.progress, start.elapsed()));
     print_report(&report)
 }
 
@@ -104,15 +89,15 @@ fn progress_line(progress: &SearchProgress, elapsed: Duration) -> String {
 
 fn print_report(report: &SearchReport) -> ExitCode {
     let Some(violation) = &report.violation else {
-        println!(
-            "{}",
-            if report.complete {
-                "checked every state within the bounds: no safety violation, and each state \
-                 converges to the spec"
-            } else {
+        if report.complete {
+            println!(
+                "checked every state within the bounds: no safety violation, and each state converges to the spec"
+            );
+        } else {
+            println!(
                 "no violation found, but the search is incomplete; raise --states to finish it"
-            }
-        );
+            );
+        }
         return ExitCode::SUCCESS;
     };
     for (number, (step, world)) in violation.trace.iter().enumerate() {

@@ -42,13 +42,11 @@ pub struct OperatorView {
     pub answers: [bool; MAX_MEMBERS],
     pub leader: Option<u8>,
     pub kube: KubeState,
-    /// The time since the cluster last changed.
     pub age: StateAge,
 }
 
 impl OperatorView {
-    /// Observes `world`. The operator contacts members at the addresses of the cached pods, and cannot reach the member
-    /// `unreachable`.
+    /// Observes `world`. The operator contacts members at the cached pods' addresses, and fails for `unreachable`.
     #[must_use]
     pub fn from_world(world: &World, age: StateAge, unreachable: Option<usize>) -> Self {
         let kube = *world.cached_kube();

@@ -8,10 +8,9 @@ use operator::plan::RemovalReason;
 use crate::{
     decision::{Decision, DecisionCache, ModelAction},
     operator_view::{OperatorView, StateAge},
-    safety,
-    safety::BrokenRule,
+    safety::{self, BrokenRule},
     world::{
-        Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Pod, Role, StatefulSetState,
+        Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Role, StatefulSetState,
         StatusRecord, Template, Told, Volume, Whom, World, ordinal_to_u8, ordinals,
     },
 };
@@ -34,7 +33,6 @@ pub enum PassOutcome {
 /// The conditions under which a reconcile pass observes the cluster, and how it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePass {
-    /// The time since the cluster last changed.
     pub age: StateAge,
     /// The ordinal of a member that the operator cannot reach.
     pub unreachable: Option<usize>,
@@ -132,8 +130,8 @@ fn apply_objects(world: &mut World, decision: &Decision) {
         |files: &[File; MAX_MEMBERS]| ordinals().any(|slot| files[slot] != read.slots[slot].file);
     if let Some(files) = decision.files.filter(differ) {
         let exists = |file: File| matches!(file, File::Join | File::Started | File::Earlier);
-        let begun = world.kube.slots.iter().any(|seen| exists(seen.file));
-        if begun && !files.into_iter().any(exists) {
+        let is_bootstrapped = world.kube.slots.iter().any(|seen| exists(seen.file));
+        if is_bootstrapped && !files.into_iter().any(exists) {
             return;
         }
         for slot in ordinals() {
@@ -193,12 +191,7 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
             }
         }
         ModelAction::Restart(slot, _) => {
-            let slot = usize::from(slot);
-            let pod = &mut world.kube.slots[slot].pod;
-            if !matches!(pod, Pod::None | Pod::Ending) {
-                *pod = Pod::Ending;
-                world.apply_quorum_effects();
-            }
+            *world = world.delete_pod(usize::from(slot)).unwrap_or(*world);
         }
         ModelAction::DeleteClaim(slot) => {
             let slot = usize::from(slot);

@@ -84,10 +84,11 @@ pub fn check_object_changes(before: &World, after: &World) -> Result<(), BrokenR
     }
     let exists = |file: File| matches!(file, File::Join | File::Started | File::Earlier);
     let files = |world: &World| world.kube.slots.map(|seen| seen.file);
-    let begun = before.kube.has_id || files(before).into_iter().any(exists);
-    let told = |slot: &usize| files(after)[*slot] == File::New && files(before)[*slot] != File::New;
-    match ordinals().find(told) {
-        Some(slot) if begun => Err(BrokenRule::SecondBirth(ordinal_to_u8(slot))),
+    let is_bootstrapped = before.kube.has_id || files(before).into_iter().any(exists);
+    let bootstraps =
+        |slot: &usize| files(after)[*slot] == File::New && files(before)[*slot] != File::New;
+    match ordinals().find(bootstraps) {
+        Some(slot) if is_bootstrapped => Err(BrokenRule::SecondBirth(ordinal_to_u8(slot))),
         _ => Ok(()),
     }
 }
@@ -127,10 +128,9 @@ fn check_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule>
     let size = usize::from(world.kube.size);
     let complete = (0..size).all(|slot| world.members[slot].role != Role::None);
     // One is also allowed to copy the data of a member that is about to lose its volume.
-    let goes = |slot: usize| runs_on_deleted_pvc(world, slot);
-    let mut voters = world.voters();
-    let is_safe = voters.any(|slot| !goes(slot));
-    let evacuates = ordinals().any(goes) && (members <= size || !is_safe);
+    let loses_volume = |slot: usize| runs_on_deleted_pvc(world, slot);
+    let is_safe = world.voters().any(|slot| !loses_volume(slot));
+    let evacuates = ordinals().any(loses_volume) && (members <= size || !is_safe);
     if world.cache.is_none() && !evacuates && (complete || members > size) {
         return Err(BrokenRule::AddedBeyond(members));
     }
@@ -139,11 +139,8 @@ fn check_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule>
 
 fn check_promotion(world: &World, slot: u8) -> Result<(), BrokenRule> {
     let runs = world.is_running(usize::from(slot));
-    check_quorum_kept(
-        world,
-        world.running_voter_count() + usize::from(runs),
-        world.voters().count() + 1,
-    )?;
+    let live = world.running_voter_count() + usize::from(runs);
+    check_quorum_kept(world, live, world.voters().count() + 1)?;
     // A stale cache may show a stopped pod as running. etcd itself then checks that the learner is in sync.
     if world.cache.is_none() && !runs {
         return Err(BrokenRule::PromotedAsleep(slot));
@@ -157,11 +154,8 @@ fn check_removal(world: &World, slot: u8, why: RemovalReason) -> Result<(), Brok
         return Ok(());
     }
     let voters = world.voters().count();
-    check_quorum_kept(
-        world,
-        world.running_voter_count() - usize::from(world.is_running(at)),
-        voters - 1,
-    )?;
+    let live = world.running_voter_count() - usize::from(world.is_running(at));
+    check_quorum_kept(world, live, voters - 1)?;
     let is_spare = voters > usize::from(world.kube.size) && runs_on_deleted_pvc(world, at);
     let is_kept = world.kube.slots[at].claim == Claim::Bound || runs_on_deleted_pvc(world, at);
     let has_data = world.members[at].data == Data::Here && is_kept && !is_spare;
@@ -187,9 +181,9 @@ fn check_restart(world: &World, slot: u8, why: RestartReason) -> Result<(), Brok
     if world.cache.is_none() && runs_on_deleted_pvc(world, at) {
         return Err(BrokenRule::MembersVolume(slot));
     }
-    let sound = world.members[at].role == Role::Voter && world.is_running(at);
+    let is_running_voter = world.members[at].role == Role::Voter && world.is_running(at);
     // Without a leader the cluster is already unavailable, and a restart may repair it.
-    if !sound || !world.has_leader() {
+    if !is_running_voter || !world.has_leader() {
         return Ok(());
     }
     if world.running_voter_count() < world.voters().count() {
@@ -246,16 +240,14 @@ mod tests {
         let remove = |world: &World, why| check_action(world, ModelAction::Remove(2, why), 1);
         let unasked = Err(BrokenRule::RemovedUnasked(2));
         assert_eq!(remove(&three, RemovalReason::ScaleDown), unasked);
-        let wished = modified(three, |world| world.kube.size = 2);
-        assert_eq!(remove(&wished, RemovalReason::ScaleDown), Ok(()));
+        let shrinking = modified(three, |world| world.kube.size = 2);
+        assert_eq!(remove(&shrinking, RemovalReason::ScaleDown), Ok(()));
         assert_eq!(remove(&three, data_loss_removal()), Err(BrokenRule::RemovedWithData(2)));
         let dead = modified(three, |world| world.members[2].data = Data::Lost);
         assert_eq!(remove(&dead, data_loss_removal()), Ok(()));
-        let others = modified(wished, |world| world.stop_container(1));
-        assert_eq!(
-            remove(&others, RemovalReason::ScaleDown),
-            Err(BrokenRule::Quorum { live: 1, voters: 2 })
-        );
+        let degraded = modified(shrinking, |world| world.stop_container(1));
+        let no_quorum = Err(BrokenRule::Quorum { live: 1, voters: 2 });
+        assert_eq!(remove(&degraded, RemovalReason::ScaleDown), no_quorum);
     }
 
     #[test]
@@ -270,10 +262,8 @@ mod tests {
         assert_eq!(check_action(&awake, ModelAction::Promote(2), 1), Ok(()));
         let many = Err(BrokenRule::TooManyLearners(1));
         assert_eq!(check_action(&growing, ModelAction::Add(3), 1), many);
-        assert_eq!(
-            check_action(&running_cluster(3), ModelAction::Add(3), 1),
-            Err(BrokenRule::AddedBeyond(3))
-        );
+        let beyond = Err(BrokenRule::AddedBeyond(3));
+        assert_eq!(check_action(&running_cluster(3), ModelAction::Add(3), 1), beyond);
         let moving = modified(running_cluster(2), |world| world.kube.size = 3);
         assert_eq!(check_action(&moving, ModelAction::Add(2), 1), Ok(()));
     }
@@ -284,8 +274,8 @@ mod tests {
             check_action(world, ModelAction::Restart(1, RestartReason::Outdated), 1)
         };
         assert_eq!(restart(&running_cluster(3)), Ok(()));
-        let sick = modified(running_cluster(3), |world| world.stop_container(2));
-        assert_eq!(restart(&sick), Err(BrokenRule::RestartBesideSick(1)));
+        let one_down = modified(running_cluster(3), |world| world.stop_container(2));
+        assert_eq!(restart(&one_down), Err(BrokenRule::RestartBesideSick(1)));
         let growing = modified(running_cluster(3), |world| world.members[3].role = Role::Learner);
         assert_eq!(restart(&growing), Err(BrokenRule::RestartBesideLearner(1)));
     }
@@ -301,10 +291,8 @@ mod tests {
         let fewer = modified(three, |world| {
             world.kube.set = Some(StatefulSetState { replicas: 2, template: Template::Good });
         });
-        assert_eq!(
-            check_object_changes(&three, &fewer),
-            Err(BrokenRule::PodsBelowMembers { replicas: 2, slot: 2 })
-        );
+        let too_few = Err(BrokenRule::PodsBelowMembers { replicas: 2, slot: 2 });
+        assert_eq!(check_object_changes(&three, &fewer), too_few);
         let again = modified(three, |world| world.kube.slots[0].file = File::New);
         assert_eq!(check_object_changes(&three, &again), Err(BrokenRule::SecondBirth(0)));
         assert_eq!(check_object_changes(&three, &three), Ok(()));

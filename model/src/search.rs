@@ -6,7 +6,7 @@
 use operator::api::version::EtcdVersion;
 
 use crate::{
-    convergence::ConvergenceChecker,
+    convergence::{ConvergenceChecker, ConvergenceFailure},
     decision::{DecisionCache, Planner},
     fingerprint_set::FingerprintSet,
     packed::PackedWorld,
@@ -44,11 +44,9 @@ pub struct SearchProgress {
 /// The result of a search.
 #[derive(Clone, Debug)]
 pub struct SearchReport {
-    /// The final counters.
     pub progress: SearchProgress,
     /// Whether every state within the bounds was visited.
     pub complete: bool,
-    /// The first violation, if there is one.
     pub violation: Option<Violation>,
 }
 
@@ -79,13 +77,13 @@ impl VisitedStates {
     /// Returns the fingerprints on the path from an initial state to the state `to`.
     fn path_to(&self, to: u32) -> Vec<u64> {
         let mut at = to_vec_index(to);
-        let mut way = vec![self.in_order[at]];
+        let mut path = vec![self.in_order[at]];
         while self.from[at] != to_state_id(at) {
             at = to_vec_index(self.from[at]);
-            way.push(self.in_order[at]);
+            path.push(self.in_order[at]);
         }
-        way.reverse();
-        way
+        path.reverse();
+        path
     }
 }
 
@@ -97,7 +95,7 @@ fn to_vec_index(index: u32) -> usize {
     usize::try_from(index).unwrap_or(usize::MAX)
 }
 
-/// Visits every state within the bounds, stopping at the first violation. Calls `tell` periodically with the progress.
+/// Visits every state within the bounds, stopping at the first violation. Calls `on_progress` periodically.
 ///
 /// # Panics
 ///
@@ -105,21 +103,17 @@ fn to_vec_index(index: u32) -> usize {
 pub fn search(
     bounds: &SearchBounds,
     planner: Planner<'_>,
-    tell: &mut dyn FnMut(&SearchProgress),
+    on_progress: &mut dyn FnMut(&SearchProgress),
 ) -> SearchReport {
     assert!(usize::from(bounds.largest) <= MAX_MEMBERS, "at most {MAX_MEMBERS} members");
     let mut search = Search {
         bounds: *bounds,
         decisions: DecisionCache::new(planner, bounds.version),
-        calm: ConvergenceChecker::new(),
-        known: VisitedStates {
-            prints: FingerprintSet::new(),
-            in_order: Vec::new(),
-            from: Vec::new(),
-        },
+        convergence: ConvergenceChecker::new(),
+        known: VisitedStates { prints: FingerprintSet::new(), in_order: vec![], from: vec![] },
         progress: SearchProgress::default(),
     };
-    let found = search.run(tell);
+    let found = search.run(on_progress);
     search.update_progress();
     SearchReport {
         progress: search.progress,
@@ -131,7 +125,7 @@ pub fn search(
 struct Search<'a> {
     bounds: SearchBounds,
     decisions: DecisionCache<'a>,
-    calm: ConvergenceChecker,
+    convergence: ConvergenceChecker,
     known: VisitedStates,
     progress: SearchProgress,
 }
@@ -142,7 +136,7 @@ struct RawViolation {
     /// The steps of that path, each with the state before it.
     taken: Vec<(Step, World)>,
     /// Whether the path is a fault-free run of the convergence check.
-    calm: bool,
+    is_fault_free: bool,
     broken: BrokenRule,
 }
 
@@ -155,7 +149,7 @@ impl Search<'_> {
         (1..=largest).map(move |size| World::new(size, RemainingBudget { edits, faults }))
     }
 
-    fn run(&mut self, tell: &mut dyn FnMut(&SearchProgress)) -> Option<RawViolation> {
+    fn run(&mut self, on_progress: &mut dyn FnMut(&SearchProgress)) -> Option<RawViolation> {
         let mut layer = Vec::new();
         for world in self.initial_states() {
             let packed = PackedWorld::new(&world);
@@ -176,7 +170,7 @@ impl Search<'_> {
                 self.progress.done += 1;
                 if self.progress.done.is_multiple_of(STATES_PER_REPORT) {
                     self.update_progress();
-                    tell(&self.progress);
+                    on_progress(&self.progress);
                 }
             }
             layer = next_layer;
@@ -197,46 +191,38 @@ impl Search<'_> {
         world: &World,
         layer: &mut Vec<(u32, PackedWorld)>,
     ) -> Option<RawViolation> {
-        if let Err(lost) = self.calm.check_convergence(world, &mut self.decisions) {
-            return Some(RawViolation {
-                state,
-                taken: lost.taken,
-                calm: true,
-                broken: lost.broken,
-            });
+        if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
+            let ConvergenceFailure { taken, broken } = failure;
+            return Some(RawViolation { state, taken, is_fault_free: true, broken });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;
-        for_each_step(
-            world,
-            self.bounds.largest,
-            &mut self.decisions,
-            &mut |step, next| match next {
-                Err(why) => {
-                    found.get_or_insert((step, why));
+        let largest = self.bounds.largest;
+        for_each_step(world, largest, &mut self.decisions, &mut |step, next| match next {
+            Err(why) => {
+                found.get_or_insert((step, why));
+            }
+            Ok(next) => {
+                *steps += 1;
+                let packed = PackedWorld::new(&next);
+                if let Some(state) = known.add(packed.fingerprint(), state) {
+                    layer.push((state, packed));
                 }
-                Ok(next) => {
-                    *steps += 1;
-                    let packed = PackedWorld::new(&next);
-                    if let Some(state) = known.add(packed.fingerprint(), state) {
-                        layer.push((state, packed));
-                    }
-                }
-            },
-        );
+            }
+        });
         let (step, broken) = found?;
-        Some(RawViolation { state, taken: vec![(step, *world)], calm: false, broken })
+        Some(RawViolation { state, taken: vec![(step, *world)], is_fault_free: false, broken })
     }
 
     /// Replays the path to a violation and describes each step.
     fn build_trace(&mut self, found: RawViolation) -> Violation {
-        let way = self.known.path_to(found.state);
+        let path = self.known.path_to(found.state);
         let mut world = self
             .initial_states()
-            .find(|world| PackedWorld::new(world).fingerprint() == way[0])
+            .find(|world| PackedWorld::new(world).fingerprint() == path[0])
             .unwrap_or_else(|| World::new(0, RemainingBudget { edits: 0, faults: 0 }));
         let mut trace = vec![("the user creates the cluster".to_owned(), world.to_string())];
-        for print in &way[1..] {
+        for print in &path[1..] {
             let mut taken = None;
             for_each_step(&world, self.bounds.largest, &mut self.decisions, &mut |step, next| {
                 if let Ok(next) = next
@@ -250,13 +236,13 @@ impl Search<'_> {
             trace.push((step.describe(&world, &self.decisions), next.to_string()));
             world = next;
         }
-        if found.calm {
+        if found.is_fault_free {
             trace.push(("no more faults or edits occur from here on".to_owned(), String::new()));
         }
         for (at, (step, before)) in found.taken.iter().enumerate() {
-            let words = step.describe(before, &self.decisions);
+            let description = step.describe(before, &self.decisions);
             let after = found.taken.get(at + 1).map(|(_, world)| world.to_string());
-            trace.push((words, after.unwrap_or_default()));
+            trace.push((description, after.unwrap_or_default()));
         }
         Violation { broken: found.broken, trace }
     }

@@ -1,7 +1,6 @@
 //! Enumerates the transitions from a state, in a fixed order.
 //!
-//! Normal steps are free. A spec edit uses one of the remaining edits, and any failure uses one of the remaining
-//! faults.
+//! Normal steps are free. Each spec edit and each failure uses one of the remaining edits or faults.
 
 use std::fmt;
 
@@ -46,9 +45,9 @@ pub fn for_each_step(
     visit: &mut dyn FnMut(Step, StepResult),
 ) {
     for age in StateAge::ALL {
-        let calm = ReconcilePass::fault_free(age);
-        if let Some(next) = run_pass(world, calm, decisions) {
-            visit(Step::Pass(calm), next);
+        let pass = ReconcilePass::fault_free(age);
+        if let Some(next) = run_pass(world, pass, decisions) {
+            visit(Step::Pass(pass), next);
         }
     }
     for slot in ordinals() {
@@ -75,7 +74,7 @@ pub fn visit_environment_steps(
     slot: usize,
     visit: &mut dyn FnMut(Step, StepResult),
 ) {
-    let sure = [
+    let infallible = [
         (Step::Gone(slot), world.finish_pod_deletion(slot)),
         (Step::ClaimGone(slot), world.finish_claim_deletion(slot)),
         (Step::Create(slot), world.create_pod(slot)),
@@ -86,7 +85,7 @@ pub fn visit_environment_steps(
     if let Some(next) = world.start_container(slot) {
         visit(Step::Start(slot), next);
     }
-    for (step, next) in sure {
+    for (step, next) in infallible {
         if let Some(next) = next {
             visit(step, Ok(next));
         }
@@ -135,8 +134,7 @@ fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
     fault(Step::Freeze, world.freeze_cache());
 }
 
-/// Visits the reconcile passes with a fault: a rejected write, an operator crash, a lost response or an unreachable
-/// member.
+/// Visits reconcile passes with a rejected write, an operator crash, a lost response or an unreachable member.
 fn visit_faulty_passes(
     world: &World,
     decisions: &mut DecisionCache<'_>,
@@ -169,11 +167,9 @@ impl Step {
     /// Describes the step for a trace. A reconcile pass includes its plan.
     #[must_use]
     pub fn describe(&self, world: &World, decisions: &DecisionCache<'_>) -> String {
-        let Self::Pass(pass) = self else {
-            return self.to_string();
-        };
-        let picture = OperatorView::from_world(world, pass.age, pass.unreachable);
-        format!("{self}: {}", decisions.describe_plan(&picture))
+        let Self::Pass(pass) = self else { return self.to_string() };
+        let view = OperatorView::from_world(world, pass.age, pass.unreachable);
+        format!("{self}: {}", decisions.describe_plan(&view))
     }
 }
 

@@ -1,5 +1,4 @@
-//! Translates between the model's states and the operator's types, using precomputed names, IDs and configuration
-//! files.
+//! Translates between model states and the operator's types, using precomputed names, IDs and configuration files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +10,7 @@ use k8s_openapi::apimachinery::pkg::{
 use operator::{
     api::{MemberStatus, version::EtcdVersion},
     cluster::identity::ClusterIdentity,
-    etcd,
-    etcd::MemberReport,
+    etcd::{self, MemberReport},
     observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
     report::AVAILABLE,
     resources::member_config,
@@ -42,8 +40,7 @@ pub struct Translator {
 struct SlotFixtures {
     ordinal: u32,
     name: String,
-    /// The ID of the current member at this ordinal. It is always the bootstrap ID, so that initial and later members
-    /// look the same.
+    /// The current member's ID. It is always the bootstrap ID, so that initial and later members look the same.
     id: u64,
     peer_url: String,
     client_url: String,
@@ -68,6 +65,7 @@ impl Translator {
         let slots = std::array::from_fn(|slot| {
             let ordinal = u32::from(ordinal_to_u8(slot));
             let file_name = member_config::file_name(identity, ordinal);
+            let started = |id| member_config::started_member_file(&desired, ordinal, id);
             SlotFixtures {
                 ordinal,
                 name: identity.member(ordinal),
@@ -76,36 +74,32 @@ impl Translator {
                 client_url: identity.client_url(ordinal),
                 new: new[&file_name].clone(),
                 join: join[&file_name].clone(),
-                started: member_config::started_member_file(&desired, ordinal, ids[&ordinal]),
-                earlier: member_config::started_member_file(
-                    &desired,
-                    ordinal,
-                    removed_member_id(slot),
-                ),
+                started: started(ids[&ordinal]),
+                earlier: started(removed_member_id(slot)),
                 file_name,
             }
         });
-        let wanted = |size, template| Desired {
+        let with_spec = |size, template| Desired {
             size: u32::from(ordinal_to_u8(size)),
             template_hash: template_hash(template),
             ..desired.clone()
         };
         Self {
             desired: std::array::from_fn(|size| {
-                [Template::Good, Template::Bad].map(|template| wanted(size, template))
+                [Template::Good, Template::Bad].map(|template| with_spec(size, template))
             }),
             version: version.to_string(),
             slots,
         }
     }
 
-    pub fn desired(&self, picture: &OperatorView) -> &Desired {
-        &self.desired[usize::from(picture.kube.size)][usize::from(picture.kube.bad)]
+    pub fn desired(&self, view: &OperatorView) -> &Desired {
+        &self.desired[usize::from(view.kube.size)][usize::from(view.kube.bad)]
     }
 
-    pub fn observed(&self, picture: &OperatorView) -> Observed {
+    pub fn observed(&self, view: &OperatorView) -> Observed {
         let mut observed = Observed {
-            stateful_set: picture.kube.set.map(|set| StatefulSetView {
+            stateful_set: view.kube.set.map(|set| StatefulSetView {
                 uid: "set".into(),
                 revision: String::new(),
                 replicas: u32::from(set.replicas),
@@ -117,51 +111,43 @@ impl Translator {
                 asks_for_restarts: false,
                 image: None,
             }),
-            config: self.config_files(picture),
-            membership: self.membership(picture),
+            config: self.config_files(view),
+            membership: self.membership(view),
             ..Observed::default()
         };
         for slot in ordinals() {
-            self.observe_slot(picture, slot, &mut observed);
+            self.observe_slot(view, slot, &mut observed);
         }
-        observed.status.cluster_id = picture.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
+        observed.status.cluster_id = view.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
         if observed.membership.members().is_none() {
-            observed.status.conditions.push(unavailable_condition(picture));
+            observed.status.conditions.push(unavailable_condition(view));
         }
         observed
     }
 
-    fn observe_slot(&self, picture: &OperatorView, slot: usize, observed: &mut Observed) {
+    fn observe_slot(&self, view: &OperatorView, slot: usize, observed: &mut Observed) {
         let ordinal = self.slots[slot].ordinal;
-        let pod = pod_view(picture, slot);
+        let pod = pod_view(view, slot);
         let has_address = pod.as_ref().is_some_and(|pod| pod.ip.is_some());
-        if picture.answers[slot] {
-            let report = self.member_report(picture, slot);
-            observed.reports.insert(ordinal, Ok(report));
+        if view.answers[slot] {
+            observed.reports.insert(ordinal, Ok(self.member_report(view, slot)));
         } else if has_address {
-            let refused = Err("connection refused".to_owned());
-            observed.reports.insert(ordinal, refused);
+            observed.reports.insert(ordinal, Err("connection refused".to_owned()));
         }
-        if let Some(pod) = pod {
-            observed.pods.insert(ordinal, pod);
-        }
-        if let Some(claim) = claim_view(picture, slot) {
-            observed.claims.insert(ordinal, claim);
-        }
-        if let Some(record) = self.member_status(picture, slot) {
-            observed.status.members.push(record);
-        }
+        observed.pods.extend(pod.map(|pod| (ordinal, pod)));
+        observed.claims.extend(claim_view(view, slot).map(|claim| (ordinal, claim)));
+        observed.status.members.extend(self.member_status(view, slot));
     }
 
-    fn member_report(&self, picture: &OperatorView, slot: usize) -> MemberReport {
+    fn member_report(&self, view: &OperatorView, slot: usize) -> MemberReport {
         MemberReport {
             member_id: self.slots[slot].id,
             cluster_id: CLUSTER_ID,
-            leader: picture.leader.map(|leader| self.slots[usize::from(leader)].id),
+            leader: view.leader.map(|leader| self.slots[usize::from(leader)].id),
             term: 2,
             raft_index: 100,
             applied_index: 100,
-            learner: picture.members[slot].role == Role::Learner,
+            learner: view.members[slot].role == Role::Learner,
             version: self.version.clone(),
             db_size: 20480,
             errors: Vec::new(),
@@ -169,13 +155,12 @@ impl Translator {
     }
 
     /// Returns the membership, which is known only if there is a leader and a voter responds.
-    fn membership(&self, picture: &OperatorView) -> Membership {
-        let votes = |slot: usize| picture.members[slot].role == Role::Voter;
-        if picture.leader.is_none() || !ordinals().any(|slot| picture.answers[slot] && votes(slot))
-        {
+    fn membership(&self, view: &OperatorView) -> Membership {
+        let votes = |slot: usize| view.members[slot].role == Role::Voter;
+        if view.leader.is_none() || !ordinals().any(|slot| view.answers[slot] && votes(slot)) {
             return Membership::Unknown { why: "no reachable member has a leader".into() };
         }
-        let members = ordinals().zip(&picture.members);
+        let members = ordinals().zip(&view.members);
         let members = members.filter(|(_, member)| member.role != Role::None);
         Membership::Known {
             cluster_id: CLUSTER_ID,
@@ -200,21 +185,21 @@ impl Translator {
         }
     }
 
-    fn member_status(&self, picture: &OperatorView, slot: usize) -> Option<MemberStatus> {
-        let StatusRecord { whom, learner, volume } = picture.kube.slots[slot].record;
+    fn member_status(&self, view: &OperatorView, slot: usize) -> Option<MemberStatus> {
+        let StatusRecord { whom, learner, volume } = view.kube.slots[slot].record;
         let id = match whom {
             Whom::Nobody => return None,
             Whom::Earlier => removed_member_id(slot),
             Whom::Present => self.slots[slot].id,
         };
-        let silent = whom == Whom::Earlier || !picture.answers[slot];
+        let silent = whom == Whom::Earlier || !view.answers[slot];
         Some(MemberStatus {
             name: self.slots[slot].name.clone(),
             id: format!("{id:x}"),
             learner,
             healthy: !silent,
-            last_seen: silent.then(|| Time(last_change_time(picture))),
-            learner_since: learner.then(|| Time(last_change_time(picture))),
+            last_seen: silent.then(|| Time(last_change_time(view))),
+            learner_since: learner.then(|| Time(last_change_time(view))),
             volume: match volume {
                 Volume::None => None,
                 Volume::Same => Some(claim_uid(slot)),
@@ -242,9 +227,9 @@ impl Translator {
         Some((slot, record))
     }
 
-    fn config_files(&self, picture: &OperatorView) -> Option<BTreeMap<String, String>> {
+    fn config_files(&self, view: &OperatorView) -> Option<BTreeMap<String, String>> {
         let mut files = BTreeMap::new();
-        for (slot, seen) in self.slots.iter().zip(&picture.kube.slots) {
+        for (slot, seen) in self.slots.iter().zip(&view.kube.slots) {
             let content = match seen.file {
                 File::None => continue,
                 File::New => &slot.new,
@@ -265,9 +250,7 @@ impl Translator {
     pub fn classify_config_files(&self, files: &BTreeMap<String, String>) -> [File; MAX_MEMBERS] {
         std::array::from_fn(|slot| {
             let slot = &self.slots[slot];
-            let Some(file) = files.get(&slot.file_name) else {
-                return File::None;
-            };
+            let Some(file) = files.get(&slot.file_name) else { return File::None };
             assert!(!member_config::forces_new_cluster(file), "not modelled");
             if *file == slot.started {
                 File::Started
@@ -325,13 +308,13 @@ fn base_desired(version: EtcdVersion) -> Desired {
     }
 }
 
-fn last_change_time(picture: &OperatorView) -> Timestamp {
-    NOW - picture.age.duration()
+fn last_change_time(view: &OperatorView) -> Timestamp {
+    NOW - view.age.duration()
 }
 
-fn pod_view(picture: &OperatorView, slot: usize) -> Option<PodView> {
-    let seen = &picture.kube.slots[slot];
-    let says = |message: &str| ContainerExit {
+fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
+    let seen = &view.kube.slots[slot];
+    let exit = |message: &str| ContainerExit {
         code: 1,
         reason: "Error".into(),
         message: message.into(),
@@ -342,23 +325,23 @@ fn pod_view(picture: &OperatorView, slot: usize) -> Option<PodView> {
     let last_exit = match seen.pod {
         Pod::None => return None,
         Pod::Pending | Pod::Running | Pod::Ending => None,
-        Pod::Crashed => Some(says("signal: killed")),
-        Pod::SaidNoData => Some(says("has already been bootstrapped")),
-        Pod::SaidNoFile => Some(says("failed to verify flags\",\"error\":\"open demo.yaml")),
+        Pod::Crashed => Some(exit("signal: killed")),
+        Pod::SaidNoData => Some(exit("has already been bootstrapped")),
+        Pod::SaidNoFile => Some(exit("failed to verify flags\",\"error\":\"open demo.yaml")),
     };
     Some(PodView {
         uid: format!("pod-{slot}"),
         revision: "1".into(),
         ip: (seen.pod != Pod::Pending).then(|| "10.0.0.1".into()),
-        created: Some(last_change_time(picture)),
+        created: Some(last_change_time(view)),
         terminating: seen.pod == Pod::Ending,
         running,
         trouble: last_exit.as_ref().map(|_| "CrashLoopBackOff: back-off".into()),
-        ready: running && picture.leader.is_some(),
+        ready: running && view.leader.is_some(),
         withdrawn: None,
         resynced: false,
         refreshed: true,
-        started: running.then(|| last_change_time(picture)),
+        started: running.then(|| last_change_time(view)),
         joined: running,
         node: None,
         restarts: u32::from(last_exit.is_some()),
@@ -375,8 +358,8 @@ fn pod_view(picture: &OperatorView, slot: usize) -> Option<PodView> {
     })
 }
 
-fn claim_view(picture: &OperatorView, slot: usize) -> Option<ClaimView> {
-    let seen = &picture.kube.slots[slot];
+fn claim_view(view: &OperatorView, slot: usize) -> Option<ClaimView> {
+    let seen = &view.kube.slots[slot];
     (seen.claim != Claim::None).then(|| ClaimView {
         uid: claim_uid(slot),
         revision: String::new(),
@@ -387,13 +370,13 @@ fn claim_view(picture: &OperatorView, slot: usize) -> Option<ClaimView> {
     })
 }
 
-fn unavailable_condition(picture: &OperatorView) -> Condition {
+fn unavailable_condition(view: &OperatorView) -> Condition {
     Condition {
         type_: AVAILABLE.into(),
         status: "False".into(),
         reason: "QuorumLost".into(),
         message: String::new(),
-        last_transition_time: Time(last_change_time(picture)),
+        last_transition_time: Time(last_change_time(view)),
         observed_generation: None,
     }
 }

@@ -54,10 +54,10 @@ enum PropagationStage {
     /// The user has the new files.
     Arrived,
     /// The propagation delay for clients has passed.
-    Heard,
+    Done,
 }
 
-/// An index into `CertificateFixtures::seals`.
+/// An index into `CertificateFixtures::sets`.
 type SignerSetId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +79,7 @@ struct RotationInput {
     company: Option<u8>,
     members_know: bool,
     members_show: bool,
-    is_heard: bool,
+    is_propagated: bool,
 }
 
 /// Decides the next certificates to use: the operator's next rotation step, or a variant with a planted bug.
@@ -94,9 +94,9 @@ pub type RotationRule<'a> =
 #[must_use]
 pub fn next_certificates(
     in_use: &ActiveCertificates,
-    wanted: &DesiredCertificates<'_>,
+    desired: &DesiredCertificates<'_>,
 ) -> ActiveCertificates {
-    in_use.next_step(wanted).expect("a certificate can be made")
+    in_use.next_step(desired).expect("a certificate can be made")
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,9 +112,9 @@ struct CertificateFixtures<'a> {
     time: Timestamp,
     clusters: Vec<(ClusterCas, ActiveCertificates)>,
     companies: Vec<ExternalCertificate>,
-    seals: Vec<SignerSet>,
+    sets: Vec<SignerSet>,
     signed: BTreeMap<String, Signer>,
-    answers: BTreeMap<RotationInput, SignerSetId>,
+    decisions: BTreeMap<RotationInput, SignerSetId>,
 }
 
 const SERVICE_DNS_NAME: &str = "demo-client.default.svc";
@@ -157,9 +157,9 @@ impl<'a> CertificateFixtures<'a> {
             time,
             companies: companies.collect(),
             clusters: (0..=changes).map(|_| begin("demo")).collect(),
-            seals: Vec::new(),
+            sets: Vec::new(),
             signed: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            decisions: BTreeMap::new(),
         }
     }
 
@@ -194,24 +194,24 @@ impl<'a> CertificateFixtures<'a> {
         clusters.chain((0_u8..).take(self.companies.len()).map(Signer::Company))
     }
 
-    fn certificates_for(&self, seal: &SignerSet, is_heard: bool) -> ActiveCertificates {
+    fn certificates_for(&self, set: &SignerSet, is_propagated: bool) -> ActiveCertificates {
         let list = |signers: &[Signer], of_peers| {
             let certificates = signers.iter().map(|it| self.ca_certificate(*it, of_peers));
             certificates.collect()
         };
-        let ago = if is_heard { PROPAGATION_DELAY } else { SignedDuration::ZERO };
+        let ago = if is_propagated { PROPAGATION_DELAY } else { SignedDuration::ZERO };
         ActiveCertificates {
-            server: self.server_certificate(seal.server),
-            authorities: list(&seal.authorities, false),
+            server: self.server_certificate(set.server),
+            authorities: list(&set.authorities, false),
             changed: self.time - ago,
-            operator: self.cluster_certificates(seal.operator).1.operator.clone(),
-            user: self.cluster_certificates(seal.user).1.user.clone(),
+            operator: self.cluster_certificates(set.operator).1.operator.clone(),
+            user: self.cluster_certificates(set.user).1.user.clone(),
             // The gateway certificate always has the same signer as the user's.
-            gateway: self.cluster_certificates(seal.user).1.gateway.clone(),
-            accepted: list(&seal.accepted, false),
-            peer: self.cluster_certificates(seal.peer).1.peer.clone(),
-            peer_client: self.cluster_certificates(seal.peer_client).1.peer_client.clone(),
-            peers_accepted: list(&seal.peers_accepted, true),
+            gateway: self.cluster_certificates(set.user).1.gateway.clone(),
+            accepted: list(&set.accepted, false),
+            peer: self.cluster_certificates(set.peer).1.peer.clone(),
+            peer_client: self.cluster_certificates(set.peer_client).1.peer_client.clone(),
+            peers_accepted: list(&set.peers_accepted, true),
         }
     }
 
@@ -252,79 +252,79 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn intern_signer_set(&mut self, seal: SignerSet) -> SignerSetId {
-        let known = self.seals.iter().position(|it| *it == seal);
+    fn intern_signer_set(&mut self, set: SignerSet) -> SignerSetId {
+        let known = self.sets.iter().position(|it| *it == set);
         known.unwrap_or_else(|| {
-            self.seals.push(seal);
-            self.seals.len() - 1
+            self.sets.push(set);
+            self.sets.len() - 1
         })
     }
 
-    fn apply_rule(&mut self, question: RotationInput) -> SignerSetId {
-        if let Some(known) = self.answers.get(&question) {
+    fn apply_rule(&mut self, input: RotationInput) -> SignerSetId {
+        if let Some(known) = self.decisions.get(&input) {
             return *known;
         }
         let names = [SERVICE_DNS_NAME.to_owned()];
-        let signers = &self.clusters[usize::from(question.signers)].0;
-        let own = question.company.map(|it| &self.companies[usize::from(it)]);
-        let wanted = DesiredCertificates {
+        let signers = &self.clusters[usize::from(input.signers)].0;
+        let own = input.company.map(|it| &self.companies[usize::from(it)]);
+        let desired = DesiredCertificates {
             own,
-            members_know: question.members_know,
-            members_show: question.members_show,
+            members_know: input.members_know,
+            members_show: input.members_show,
             ..desired_certificates(signers, &names, self.time)
         };
-        let now = self.certificates_for(&self.seals[question.now], question.is_heard);
-        let next = (self.rule)(&now, &wanted);
+        let now = self.certificates_for(&self.sets[input.now], input.is_propagated);
+        let next = (self.rule)(&now, &desired);
         let next = self.signer_set_of(&next);
         let next = self.intern_signer_set(next);
-        self.answers.insert(question, next);
+        self.decisions.insert(input, next);
         next
     }
 
     /// Whether the CA bundles of `next` accept the server and peer certificates of `shown`. The peer client certificate
     /// cannot be observed, but changes together with them.
     fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
-        let (shown, next) = (&self.seals[shown], &self.seals[next]);
+        let (shown, next) = (&self.sets[shown], &self.sets[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
     }
 
     /// Whether two signer sets have the same CA bundles for clients and peers.
     fn have_same_ca_bundles(&self, one: SignerSetId, other: SignerSetId) -> bool {
-        let (one, other) = (&self.seals[one], &self.seals[other]);
+        let (one, other) = (&self.sets[one], &self.sets[other]);
         one.accepted == other.accepted && one.peers_accepted == other.peers_accepted
     }
 }
 
 impl TrustState {
-    fn new(notary: &mut CertificateFixtures<'_>) -> Self {
-        let first = notary.clusters[0].1.clone();
-        let first = notary.signer_set_of(&first);
-        let now = notary.intern_signer_set(first);
+    fn new(certs: &mut CertificateFixtures<'_>) -> Self {
+        let first = certs.clusters[0].1.clone();
+        let first = certs.signer_set_of(&first);
+        let now = certs.intern_signer_set(first);
         Self {
             signers: 0,
             company: None,
             now,
-            age: PropagationStage::Heard,
+            age: PropagationStage::Done,
             files: [now; CERTIFICATE_HOLDERS],
             started: [now; MEMBER_COUNT],
         }
     }
 
     /// Returns the state after the operator reconciles the certificates.
-    fn reconcile_certificates(mut self, notary: &mut CertificateFixtures<'_>) -> Self {
+    fn reconcile_certificates(mut self, certs: &mut CertificateFixtures<'_>) -> Self {
         let mut started = self.started.iter();
-        let question = RotationInput {
+        let input = RotationInput {
             now: self.now,
             signers: self.signers,
             company: self.company,
-            members_know: started.all(|it| notary.have_same_ca_bundles(*it, self.now)),
+            members_know: started.all(|it| certs.have_same_ca_bundles(*it, self.now)),
             members_show: true,
-            is_heard: self.age == PropagationStage::Heard,
+            is_propagated: self.age == PropagationStage::Done,
         };
-        let mut next = notary.apply_rule(question);
+        let mut next = certs.apply_rule(input);
         let files = &self.files[..MEMBER_COUNT];
-        if !files.iter().all(|it| notary.is_trusted_by(*it, next)) {
-            next = notary.apply_rule(RotationInput { members_show: false, ..question });
+        if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
+            next = certs.apply_rule(RotationInput { members_show: false, ..input });
         }
         if next != self.now {
             (self.now, self.age) = (next, PropagationStage::New);
@@ -333,11 +333,9 @@ impl TrustState {
     }
 
     /// Returns every successor state, each with a description of its step.
-    fn successors(&self, notary: &mut CertificateFixtures<'_>, changes: u8) -> Vec<(String, Self)> {
-        let mut steps = vec![(
-            "the operator reconciles the certificates".to_owned(),
-            self.reconcile_certificates(notary),
-        )];
+    fn successors(&self, certs: &mut CertificateFixtures<'_>, changes: u8) -> Vec<(String, Self)> {
+        let reconciled = self.reconcile_certificates(certs);
+        let mut steps = vec![("the operator reconciles the certificates".to_owned(), reconciled)];
         let mut step = |what: String, change: &dyn Fn(&mut Self)| {
             let mut after = *self;
             change(&mut after);
@@ -348,12 +346,10 @@ impl TrustState {
                 it.age = PropagationStage::Arrived;
                 it.files[MEMBER_COUNT] = it.now;
             }
-            PropagationStage::Arrived | PropagationStage::Heard => it.age = PropagationStage::Heard,
+            PropagationStage::Arrived | PropagationStage::Done => it.age = PropagationStage::Done,
         });
         for member in 0..MEMBER_COUNT {
-            step(format!("member {member} restarts"), &|it| {
-                it.started[member] = it.now;
-            });
+            step(format!("member {member} restarts"), &|it| it.started[member] = it.now);
         }
         for holder in 0..CERTIFICATE_HOLDERS {
             step(format!("the mounted certificate files of holder {holder} are updated"), &|it| {
@@ -361,9 +357,7 @@ impl TrustState {
             });
         }
         if self.signers < changes {
-            step("the user deletes the CA Secret".to_owned(), &|it| {
-                it.signers += 1;
-            });
+            step("the user deletes the CA Secret".to_owned(), &|it| it.signers += 1);
         }
         for company in 0..=changes {
             if self.company.is_none_or(|now| now < company) {
@@ -375,25 +369,25 @@ impl TrustState {
         steps
     }
 
-    fn find_rejection(&self, notary: &CertificateFixtures<'_>) -> Option<String> {
-        let seal = |id: SignerSetId| &notary.seals[id];
-        let (files, now) = (self.files.map(seal), seal(self.now));
+    fn find_rejection(&self, certs: &CertificateFixtures<'_>) -> Option<String> {
+        let set = |id: SignerSetId| &certs.sets[id];
+        let (files, now) = (self.files.map(set), set(self.now));
         let (user, members) = files.split_last()?;
-        for (number, (member, started)) in members.iter().zip(self.started.map(seal)).enumerate() {
-            let refuses = |what: &str| Some(format!("{what} member {number}"));
+        for (number, (member, started)) in members.iter().zip(self.started.map(set)).enumerate() {
+            let rejection = |what: &str| Some(format!("{what} member {number}"));
             if !user.authorities.contains(&member.server) {
-                return refuses("the user's client rejects the certificate of");
+                return rejection("the user's client rejects the certificate of");
             }
             if !now.authorities.contains(&member.server) {
-                return refuses("the operator rejects the certificate of");
+                return rejection("the operator rejects the certificate of");
             }
             let mut clients = [user.user, now.operator].into_iter();
             if !clients.all(|it| started.accepted.contains(&it)) {
-                return refuses("a client certificate is rejected by");
+                return rejection("a client certificate is rejected by");
             }
             let mut shown = members.iter().flat_map(|it| [it.peer, it.peer_client]);
             if !shown.all(|it| started.peers_accepted.contains(&it)) {
-                return refuses("a peer certificate is rejected by");
+                return rejection("a peer certificate is rejected by");
             }
         }
         None
@@ -403,20 +397,18 @@ impl TrustState {
 /// Searches every state that is reachable with up to `changes` CA replacements for a rejected TLS connection.
 #[must_use]
 pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
-    let mut notary = CertificateFixtures::new(rule, changes);
-    let first = TrustState::new(&mut notary);
+    let mut certs = CertificateFixtures::new(rule, changes);
+    let first = TrustState::new(&mut certs);
     let mut known = BTreeSet::from([first]);
     // Each state with the index of its parent and the step that led to it.
     let mut all: Vec<(TrustState, usize, String)> = vec![(first, 0, String::new())];
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {
-        if let Some(refused) = world.find_rejection(&notary) {
-            return TrustReport {
-                worlds: all.len(),
-                refused: Some((refused, trace_to(&all, next))),
-            };
+        if let Some(refused) = world.find_rejection(&certs) {
+            let refused = Some((refused, trace_to(&all, next)));
+            return TrustReport { worlds: all.len(), refused };
         }
-        for (what, after) in world.successors(&mut notary, changes) {
+        for (what, after) in world.successors(&mut certs, changes) {
             if known.insert(after) {
                 all.push((after, next, what));
             }

@@ -115,11 +115,8 @@ states! {
 /// A member's entry in the EtcdCluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatusRecord {
-    /// The member that the entry refers to.
     pub whom: Whom,
-    /// Whether the entry lists a learner.
     pub learner: bool,
-    /// The recorded volume, compared with the current PVC.
     pub volume: Volume,
 }
 
@@ -130,7 +127,6 @@ pub struct KubeSlot {
     /// The template that the pod was created from.
     pub template: Template,
     pub claim: Claim,
-    /// The member's entry in the EtcdCluster status.
     pub record: StatusRecord,
     /// The configuration file in the ConfigMap.
     pub file: File,
@@ -140,7 +136,6 @@ pub struct KubeSlot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberState {
     pub role: Role,
-    /// The attributes that the member has published.
     pub told: Told,
     pub data: Data,
 }
@@ -156,7 +151,6 @@ pub struct StatefulSetState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KubeState {
     pub slots: [KubeSlot; MAX_MEMBERS],
-    /// The StatefulSet, if there is one.
     pub set: Option<StatefulSetState>,
     pub size: u8,
     /// Whether the spec has a broken pod template, with which no member starts.
@@ -205,7 +199,6 @@ pub struct World {
     pub formed: bool,
     /// A requested membership change that etcd may still commit.
     pub pending: Option<MembershipChange>,
-    /// The remaining edits and faults.
     pub left: RemainingBudget,
 }
 
@@ -237,21 +230,25 @@ impl World {
             record: StatusRecord::NONE,
             file: File::None,
         };
+        let slots = [nothing; MAX_MEMBERS];
         Self {
             members: [MemberState::NONE; MAX_MEMBERS],
-            kube: KubeState {
-                slots: [nothing; MAX_MEMBERS],
-                set: None,
-                size,
-                bad: false,
-                has_id: false,
-            },
+            kube: KubeState { slots, set: None, size, bad: false, has_id: false },
             cache: None,
             leader: None,
             formed: false,
             pending: None,
             left,
         }
+    }
+
+    /// Returns the state after `change`, or `None` if the step is not enabled.
+    pub fn step_if(&self, is_enabled: bool, change: impl FnOnce(&mut Self)) -> Option<Self> {
+        is_enabled.then(|| {
+            let mut world = *self;
+            change(&mut world);
+            world
+        })
     }
 
     /// Returns the Kubernetes state as the operator reads it through its caches.
