@@ -84,17 +84,17 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
 /// Fragments of errors that reject the dry run itself, and so say nothing about the object.
 const INCONCLUSIVE_ERRORS: [&str; 2] = ["cannot create resource", "does not support dry run"];
 
-async fn dry_run<K>(kube: &Client, identity: &ClusterIdentity, object: &K) -> Option<Box<Status>>
-where
-    K: Namespaced,
-{
+async fn dry_run<K: Namespaced>(
+    kube: &Client,
+    identity: &ClusterIdentity,
+    object: &K,
+) -> Option<Box<Status>> {
     let api: Api<K> = Api::namespaced(kube.clone(), &identity.namespace);
     let params = PostParams { dry_run: true, ..PostParams::default() };
     let error = api.create(&params, object).await.err()?;
     let answer = permanent_rejection(&error)?;
-    let mut no_answers = INCONCLUSIVE_ERRORS.iter();
-    let says_nothing = no_answers.any(|words| answer.message.contains(words));
-    (!says_nothing).then(|| Box::new(answer.clone()))
+    let is_inconclusive = INCONCLUSIVE_ERRORS.iter().any(|text| answer.message.contains(text));
+    (!is_inconclusive).then(|| Box::new(answer.clone()))
 }
 
 #[cfg(test)]
@@ -148,8 +148,8 @@ mod tests {
     #[tokio::test]
     async fn webhook_without_dry_run_support_is_not_a_rejection() {
         let webhook = |_: &Value| {
-            let words = "admission webhook \"w.example\" does not support dry run";
-            Some((400, words))
+            let text = "admission webhook \"w.example\" does not support dry run";
+            Some((400, text))
         };
         assert_eq!(rejection_message(webhook).await, None);
     }

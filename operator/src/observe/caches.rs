@@ -106,7 +106,7 @@ impl Stores {
         let is_new = !cluster.is_bootstrapped();
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
         let live = self.live_objects_with_adoption(identity, given);
-        let may_begin = cluster.annotations().get(START_EMPTY_ANNOTATION);
+        let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
         let earlier = unowned::earlier_clusters;
         let earlier = if is_new { earlier(&self.claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
@@ -115,28 +115,20 @@ impl Stores {
             seen.collect()
         };
         let given = given.is_some_and(|_| !live.left.is_empty());
+        let left = live.left.iter().map(|(o, it)| (*o, views::leftover_claim_view(it, identity)));
+        let (set, config) = (live.stateful_set.as_ref(), live.config_map.as_ref());
+        let config = config.filter(|config| views::is_owned_by_cluster(*config, identity));
         let observed = Observed {
             earlier: earlier
                 .next()
-                .filter(|it| !given && may_begin.map(|it| it.trim()) != Some(&it.uid)),
+                .filter(|it| !given && start_empty.map(|it| it.trim()) != Some(&it.uid)),
             still_earlier: earlier.collect(),
             pods: self.member_pods(identity),
             seeds: seed_views(identity, |name| get_shared(&self.pods, name, &identity.namespace)),
             claims: seen(&live.claims),
-            left: live
-                .left
-                .iter()
-                .map(|(o, claim)| (*o, views::leftover_claim_view(claim, identity)))
-                .collect(),
-            stateful_set: live
-                .stateful_set
-                .as_ref()
-                .map(|set| views::stateful_set_view(set, identity)),
-            config: live
-                .config_map
-                .as_ref()
-                .filter(|config| views::is_owned_by_cluster(*config, identity))
-                .map(|config| config.data.clone().unwrap_or_default()),
+            left: left.collect(),
+            stateful_set: set.map(|set| views::stateful_set_view(set, identity)),
+            config: config.map(|config| config.data.clone().unwrap_or_default()),
             status: cluster.status.clone().unwrap_or_default(),
             ..Observed::default()
         };
@@ -155,11 +147,8 @@ impl Stores {
     pub(crate) fn restore_pod(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
         let pod = get_shared(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
-        if pod
-            .annotations()
-            .get(PEER_URL_ANNOTATION)
-            .is_some_and(|url| *url != identity.peer_url(0))
-        {
+        let url = pod.annotations().get(PEER_URL_ANNOTATION);
+        if url.is_some_and(|url| *url != identity.peer_url(0)) {
             let message =
                 "spec.tls changed the peer URL during the restore; the operator retries it"
                     .to_owned();

@@ -43,7 +43,7 @@ pub struct ConnectionPool {
     /// Whether the cluster's members may also serve clients without TLS.
     may_be_plain: bool,
     /// The DNS suffix (`NAMESPACE.svc.DOMAIN`) for resolving short host names as the cluster's pods would.
-    home: Option<String>,
+    search_domain: Option<String>,
 }
 
 struct PooledConnection {
@@ -59,27 +59,27 @@ impl ConnectionPool {
     /// plaintext.
     #[must_use]
     pub fn with_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
-        Self { by_pod: Arc::clone(&self.by_pod), tls, may_be_plain, home: self.home.clone() }
+        Self { tls, may_be_plain, ..self.clone() }
     }
 
     /// Sets the namespace and domain for resolving short host names, which external members may advertise.
     #[must_use]
     pub fn with_search_domain(self, namespace: &str, domain: &str) -> Self {
-        Self { home: Some(format!("{namespace}.svc.{domain}")), ..self }
+        Self { search_domain: Some(format!("{namespace}.svc.{domain}")), ..self }
     }
 
     /// Returns the names to try for `host`: for a short name, first qualified with the cluster's namespace, then as
     /// given.
     pub(super) fn host_candidates(&self, host: &str) -> Vec<String> {
         let is_short = host.parse::<IpAddr>().is_err() && host.matches('.').count() < 2;
-        let home = self.home.as_ref().filter(|_| is_short && host != "localhost");
-        let full = home.map(|home| format!("{host}.{home}"));
+        let search_domain = self.search_domain.as_ref().filter(|_| is_short && host != "localhost");
+        let full = search_domain.map(|domain| format!("{host}.{domain}"));
         full.into_iter().chain([host.to_owned()]).collect()
     }
 
     /// Returns the pool key for a URL. It includes the namespace, because a short name resolves differently in each.
     fn url_key(&self, url: &str) -> String {
-        [self.home.as_deref().unwrap_or_default(), " ", url].concat()
+        [self.search_domain.as_deref().unwrap_or_default(), " ", url].concat()
     }
 
     /// Returns the pooled connection to the member in `pod`, dialling if there is none.
@@ -96,17 +96,10 @@ impl ConnectionPool {
             return Ok(client);
         }
         let dialled = self.dial_pod(dial, pod, address);
-        let (client, over_tls) = match timeout(CONNECT_TIMEOUT, dialled).await {
-            Ok(Ok(dialled)) => dialled,
-            Ok(Err(why)) => return Err(why),
-            Err(_) => return Err(format!("connection timed out after {CONNECT_TIMEOUT:?}")),
-        };
-        let open = PooledConnection {
-            address: address.to_owned(),
-            client: client.clone(),
-            over_tls,
-            used: Instant::now(),
-        };
+        let (client, over_tls) = with_connect_timeout(dialled).await??;
+        let address = address.to_owned();
+        let open =
+            PooledConnection { address, client: client.clone(), over_tls, used: Instant::now() };
         self.insert_connection(pod.uid.clone(), open);
         Ok(client)
     }
@@ -118,9 +111,9 @@ impl ConnectionPool {
     pub async fn connect(
         &self,
         dial: &dyn Dial,
-        door: MemberEndpoint<'_>,
+        endpoint: MemberEndpoint<'_>,
     ) -> Result<MemberClient, String> {
-        match door {
+        match endpoint {
             MemberEndpoint::Pod(pod) => self.connect_to_pod(dial, pod).await,
             MemberEndpoint::Url(url) => self.connect_to_url(dial, url).await,
         }
@@ -152,9 +145,7 @@ impl ConnectionPool {
             }
             last
         };
-        let dialled = timeout(CONNECT_TIMEOUT, dialled).await;
-        let dialled =
-            dialled.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))?;
+        let dialled = with_connect_timeout(dialled).await?;
         let client = dialled.ok_or(
             "it uses TLS, and the operator has no certificate for it; bootstrap the cluster \
              from a snapshot of it instead (spec.bootstrap.restore)",
@@ -176,16 +167,15 @@ impl ConnectionPool {
         pod: &PodView,
         address: &str,
     ) -> Result<(MemberClient, bool), String> {
-        let words = |error| format!("cannot connect: {}", error_chain(&error));
+        let describe = |error| format!("cannot connect: {}", error_chain(&error));
         let secure = async || {
-            let tls = self.tls.as_ref();
-            let tls = tls.ok_or("the operator has no certificate to connect with")?;
+            let tls = self.tls.as_ref().ok_or("the operator has no certificate to connect with")?;
             let dialled = dial.dial_tls(address, CLIENT_PORT, tls).await;
-            dialled.map(MemberClient::new).map_err(words)
+            dialled.map(MemberClient::new).map_err(describe)
         };
         let plain = async || {
             let dialled = dial.dial(address, CLIENT_PORT).await;
-            dialled.map(MemberClient::new).map_err(words)
+            dialled.map(MemberClient::new).map_err(describe)
         };
         if pod.tls.is_some() {
             return match secure().await {
@@ -242,6 +232,11 @@ impl ConnectionPool {
     }
 }
 
+async fn with_connect_timeout<T>(dialled: impl Future<Output = T>) -> Result<T, String> {
+    let result = timeout(CONNECT_TIMEOUT, dialled).await;
+    result.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))
+}
+
 /// Parses a client URL into whether it uses TLS, its host and its port.
 pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
     let wrong =
@@ -288,13 +283,16 @@ mod tests {
         }
     }
 
+    fn tls_client() -> TlsClient {
+        let signers = ClusterCas::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
+        TlsClient::new(&[signers.clients.current.certificate], None, "demo.n.svc")
+            .expect("a client")
+    }
+
     /// The container has restarted with the configuration of the next pod template.
     #[tokio::test]
     async fn tls_pod_falls_back_to_plaintext_only_if_allowed() {
-        let names = ["demo.n.svc".to_owned()];
-        let signers = ClusterCas::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
-        let authority = signers.clients.current.certificate;
-        let tls = TlsClient::new(&[authority], None, &names[0]).expect("a client");
+        let tls = tls_client();
         let mut pod = test_pod(0);
         pod.tls = Some(TlsMode::Required);
         let answers = async |may_be_plain| {
@@ -325,10 +323,7 @@ mod tests {
 
     #[tokio::test]
     async fn plaintext_pod_that_requires_tls_is_detected() {
-        let names = ["demo.n.svc".to_owned()];
-        let signers = ClusterCas::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
-        let authority = signers.clients.current.certificate;
-        let tls = TlsClient::new(&[authority], None, &names[0]).expect("a client");
+        let tls = tls_client();
         let connections = ConnectionPool::default().with_tls(Some(tls), true);
         let (locked, open) = (test_pod(0), test_pod(1));
         assert!(connections.connect_to_pod(&TlsOnlyDialer, &locked).await.is_ok());
@@ -340,21 +335,18 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn least_recently_used_connection_is_evicted() {
         let (connections, dial) = (ConnectionPool::default(), CountingDialer::default());
-        let look_at = async |number| {
+        let connect = async |number| {
             tokio::time::advance(std::time::Duration::from_secs(1)).await;
             connections.connect_to_pod(&dial, &test_pod(number)).await.unwrap();
             dial.0.load(Ordering::Relaxed)
         };
         for number in 0..MAX_POOLED_CONNECTIONS {
-            look_at(number).await;
+            connect(number).await;
         }
-        assert_eq!(look_at(0).await, MAX_POOLED_CONNECTIONS, "known");
-        assert_eq!(
-            look_at(MAX_POOLED_CONNECTIONS).await,
-            MAX_POOLED_CONNECTIONS + 1,
-            "exceeds the pool size"
-        );
-        assert_eq!(look_at(0).await, MAX_POOLED_CONNECTIONS + 1, "recently used, so still pooled");
-        assert_eq!(look_at(1).await, MAX_POOLED_CONNECTIONS + 2, "evicted, so dialled again");
+        assert_eq!(connect(0).await, MAX_POOLED_CONNECTIONS, "known");
+        let dials = connect(MAX_POOLED_CONNECTIONS).await;
+        assert_eq!(dials, MAX_POOLED_CONNECTIONS + 1, "exceeds the pool size");
+        assert_eq!(connect(0).await, MAX_POOLED_CONNECTIONS + 1, "recently used, so still pooled");
+        assert_eq!(connect(1).await, MAX_POOLED_CONNECTIONS + 2, "evicted, so dialled again");
     }
 }

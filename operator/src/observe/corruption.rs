@@ -104,9 +104,9 @@ mod tests {
     use super::*;
 
     /// Compares members with these `(hash, compact revision)` pairs. A hash of 0 means no response.
-    fn verdict_for(told: &[(u32, i64)]) -> CorruptionVerdict {
-        let voters: Vec<u64> = (1..).take(told.len()).collect();
-        let found = voters.iter().copied().zip(told);
+    fn verdict_for(hashes: &[(u32, i64)]) -> CorruptionVerdict {
+        let voters: Vec<u64> = (1..).take(hashes.len()).collect();
+        let found = voters.iter().copied().zip(hashes);
         let found = found.filter(|(_, (hash, _))| *hash != 0);
         let found = found.map(|(id, (hash, compact_revision))| {
             let contents =
@@ -133,14 +133,14 @@ mod tests {
 
     #[test]
     fn ambiguous_hashes_are_inconclusive() {
-        for told in [
+        for hashes in [
             &[(1, 5), (2, 5)][..],
             &[(1, 5), (2, 5), (3, 5)],
             &[(1, 5), (2, 5), (0, 0)],
             &[(1, 5), (1, 5), (0, 0)],
             &[(1, 5), (1, 5), (2, 4)],
         ] {
-            assert_eq!(verdict_for(told), CorruptionVerdict::Unclear, "{told:?}");
+            assert_eq!(verdict_for(hashes), CorruptionVerdict::Unclear, "{hashes:?}");
         }
     }
 }

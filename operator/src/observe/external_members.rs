@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{
     ConnectionPool, Observed,
     connections::parse_endpoint,
+    parse_member_id,
     status_request::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
 };
 use crate::{
@@ -69,7 +70,6 @@ pub struct JoinTargetCluster {
 /// The observed state of one member of a cluster that is to be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinTargetMember {
-    /// The member's status report.
     pub report: MemberReport,
     /// The member's backend quota in bytes. Some etcd releases do not report it.
     pub quota: Option<i64>,
@@ -79,12 +79,12 @@ pub struct JoinTargetMember {
 
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
 pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
-    let word = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
+    let value = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
     let uid = cluster.uid().unwrap_or_default();
-    let word = word.and_then(|word| word.trim().split_once('/'));
-    let ids = word.filter(|(own, _)| uid.split('-').next() == Some(own.trim()));
+    let value = value.and_then(|value| value.trim().split_once('/'));
+    let ids = value.filter(|(own, _)| uid.split('-').next() == Some(own.trim()));
     let ids = ids.into_iter().flat_map(|(_, ids)| ids.split(|it: char| !it.is_ascii_hexdigit()));
-    ids.filter_map(|id| u64::from_str_radix(id, 16).ok()).collect()
+    ids.filter_map(parse_member_id).collect()
 }
 
 impl ExternalMembers {
@@ -121,7 +121,7 @@ impl ExternalMembers {
 
     /// Whether the `remove-members` annotation names this member.
     pub(crate) fn is_removal_approved(&self, member: &MemberStatus) -> bool {
-        u64::from_str_radix(&member.id, 16).is_ok_and(|id| self.dismissed.contains(&id))
+        parse_member_id(&member.id).is_some_and(|id| self.dismissed.contains(&id))
     }
 }
 
@@ -176,7 +176,6 @@ async fn fetch_status(
 /// Queries all members of a cluster that is to be joined.
 ///
 /// # Errors
-///
 /// Returns a message for the user if the endpoints belong to different clusters, or none reaches a member with quorum.
 pub(super) async fn observe_join_target(
     endpoints: &[String],
@@ -245,12 +244,16 @@ async fn fetch_member_details(
                 }
             }
             Ok(Ok((report, database))) => {
-                let told = Some(database.quota).filter(|quota| *quota > 0);
+                let reported = Some(database.quota).filter(|quota| *quota > 0);
                 let page = fetch_metrics_at(url, dial, connections).await;
                 let serves_metrics = page.is_some();
                 let counted = page.and_then(|page| parse_metric(&page, QUOTA_METRIC));
                 let counted = counted.and_then(|it| i64::try_from(it).ok());
-                return Ok(JoinTargetMember { report, quota: told.or(counted), serves_metrics });
+                return Ok(JoinTargetMember {
+                    report,
+                    quota: reported.or(counted),
+                    serves_metrics,
+                });
             }
             Ok(Err(error)) => why = format!("{url}: {error}"),
             Err(_) => why = format!("{url}: request timed out"),
@@ -369,11 +372,11 @@ mod tests {
 
     #[test]
     fn member_ids_are_parsed_with_any_separator() {
-        let named = |word: &str| {
+        let named = |value: &str| {
             let cluster = serde_json::json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
                 "metadata": {"name": "demo", "uid": "5f3e1c00-1111",
-                    "annotations": {REMOVE_MEMBERS_ANNOTATION: word}},
+                    "annotations": {REMOVE_MEMBERS_ANNOTATION: value}},
             });
             approved_removals(&serde_json::from_value(cluster).expect("a cluster"))
         };

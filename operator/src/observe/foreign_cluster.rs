@@ -10,9 +10,7 @@ const FREE_PORTS_HINT: &str = "with hostNetwork, choose nodes on which ports 237
 /// If the observed membership belongs to a foreign etcd cluster, discards that cluster's reports and returns `true`.
 /// The caller must then read the membership again.
 pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut Observed) -> bool {
-    let Membership::Known { cluster_id, members } = &observed.membership else {
-        return false;
-    };
+    let Membership::Known { cluster_id, members } = &observed.membership else { return false };
     let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
     let is_recorded = observed.status.cluster_id == Some(format!("{cluster_id:x}"));
     if is_recorded || identity.domain_from_peer_urls(peer_urls).is_some() {

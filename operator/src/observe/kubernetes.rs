@@ -58,13 +58,9 @@ impl KubernetesObserver<'_> {
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
         recover_members_from_claims(identity, observed, self.desired.recovery_token.as_deref());
-        observed.backups = BackupsView::from_caches(
-            self.stores,
-            self.cluster,
-            self.desired,
-            &observed.status,
-            now,
-        );
+        let (stores, status) = (self.stores, &observed.status);
+        observed.backups =
+            BackupsView::from_caches(stores, self.cluster, self.desired, status, now);
         let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);
         observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
@@ -77,8 +73,8 @@ impl KubernetesObserver<'_> {
             let name = restore_pod_name(identity);
             observed.unwanted_restore = self.stores.agent_pod(&name, identity);
         }
-        let follows = |it: &BackupsView| it.options.continuous.is_some();
-        if !observed.backups.as_ref().is_some_and(follows) {
+        let is_continuous = |it: &BackupsView| it.options.continuous.is_some();
+        if !observed.backups.as_ref().is_some_and(is_continuous) {
             observed.unwanted_follower = self.stores.archiver_pod(identity);
         }
         // The cluster's other objects are not written during seeding, and checking each one takes a request.
@@ -94,7 +90,7 @@ impl KubernetesObserver<'_> {
             let found = find_unowned_pods(kube, identity, &missing).await;
             observed.strangers.extend(found.unwrap_or_default());
         }
-        let may_be_made = observed.strangers.is_empty()
+        let is_admitted = observed.strangers.is_empty()
             && self.can_create_missing_pods(live, observed, &missing, now).await;
         if has_overdue_learner(observed, self.learner_timeout, now) {
             observed.receiving =
@@ -102,7 +98,7 @@ impl KubernetesObserver<'_> {
         }
         observe_volume_topology(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
-        Ok(may_be_made)
+        Ok(is_admitted)
     }
 
     fn restore_observer(&self) -> RestoreResolver<'_> {
@@ -141,9 +137,9 @@ impl KubernetesObserver<'_> {
         let has_claim = observed.claims.contains_key(&ordinal);
         let refusal =
             admission_rejection(&self.backend.kube, identity, set, ordinal, has_claim).await;
-        let may_be_made = refusal.is_none();
+        let is_admitted = refusal.is_none();
         observed.refused_pods.extend(refusal.map(|answer| (ordinal, answer.message)));
-        may_be_made
+        is_admitted
     }
 }
 
@@ -180,8 +176,8 @@ fn recover_members_from_claims(
     }
     // The members may have joined an external cluster. The membership that a quorum reports settles this later.
     observed.status.guest = observed.status.cluster_id.is_some();
-    let word = approved.and_then(|it| it.split_once('/'));
-    let own = word.filter(|(cluster, _)| observed.status.cluster_id.as_deref() == Some(cluster));
+    let token = approved.and_then(|it| it.split_once('/'));
+    let own = token.filter(|(cluster, _)| observed.status.cluster_id.as_deref() == Some(cluster));
     let number = own.and_then(|(_, number)| number.trim().parse().ok());
     observed.status.unused_approvals = number.unwrap_or_default();
 }
@@ -190,8 +186,8 @@ fn recover_members_from_claims(
 fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<u32> {
     let created = live.stateful_set.as_ref().and_then(ResourceExt::creation_timestamp);
     let had_time = created.is_some_and(|it| now.duration_since(it.0) >= POD_CREATION_TIMEOUT);
-    let wanted = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    let missing = (0..wanted).filter(|it| had_time && !observed.pods.contains_key(it));
+    let replicas = observed.replicas();
+    let missing = (0..replicas).filter(|it| had_time && !observed.pods.contains_key(it));
     missing.collect()
 }
 

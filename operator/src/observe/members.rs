@@ -68,8 +68,8 @@ pub async fn observe(
     if let Some(JoinTarget { endpoints, found }) = &mut observed.others.host {
         *found = external_members::observe_join_target(endpoints, dial, connections).await;
     }
-    let begun = observed.status.cluster_id.is_some();
-    if begun && !observed.membership.is_quorum_confirmed() {
+    let is_bootstrapped = observed.status.cluster_id.is_some();
+    if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
         let (metrics, logged) = futures::join!(
             scrape_metrics(&observed, dial, [APPLIED_METRIC, REVISION_METRIC]),
             fetch_archived_revision(&observed, dial)
@@ -112,11 +112,9 @@ async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option
     let log = &observed.backups.as_ref()?.log;
     // An outdated pod may still report the log from before a recovery.
     let pod = log.follower.as_ref().filter(|it| it.made_from == log.made_from)?;
-    let page = timeout(
-        STATUS_TIMEOUT,
-        dial.page(pod.ip.as_deref()?, archiver_pod::ARCHIVER_HTTP_PORT, "/metrics"),
-    );
-    let revision = parse_metric(&page.await.ok()?.ok()?, SAVED_REVISION_METRIC)?;
+    let page = dial.page(pod.ip.as_deref()?, archiver_pod::ARCHIVER_HTTP_PORT, "/metrics");
+    let page = timeout(STATUS_TIMEOUT, page).await.ok()?.ok()?;
+    let revision = parse_metric(&page, SAVED_REVISION_METRIC)?;
     i64::try_from(revision).ok().filter(|it| *it > 0)
 }
 
@@ -175,8 +173,8 @@ async fn fetch_all_statuses(
         reports.insert(ordinal, answer);
         let all_awaited = !silent.keys().any(|ordinal| was_healthy(identity, observed, *ordinal));
         if all_awaited && reports.values().any(Result::is_ok) {
-            let patience = (began.elapsed() * 10).max(STRAGGLER_TIMEOUT);
-            deadline = deadline.min(began + patience);
+            let limit = (began.elapsed() * 10).max(STRAGGLER_TIMEOUT);
+            deadline = deadline.min(began + limit);
         }
     }
     for (ordinal, pod) in silent {
@@ -188,9 +186,7 @@ async fn fetch_all_statuses(
 
 /// Whether the pod is running and its member was healthy in the last observation.
 fn was_healthy(identity: &ClusterIdentity, observed: &Observed, ordinal: u32) -> bool {
-    let Some(pod) = observed.pods.get(&ordinal) else {
-        return false;
-    };
+    let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let mut members = observed.status.members.iter();
     pod.is_active()
         && members
@@ -224,8 +220,8 @@ async fn fetch_membership(
 ) -> Membership {
     let mut why = "no reachable member has a leader".to_owned();
     let voters = observed.responding_voter_endpoints().into_iter();
-    for (door, report) in voters.filter(|(_, report)| report.leader.is_some()) {
-        let answer = match connections.connect(dial, door).await {
+    for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
+        let answer = match connections.connect(dial, endpoint).await {
             Ok(client) => client.membership().await.map_err(StatusError::from),
             Err(error) => Err(StatusError::Failed(error)),
         };

@@ -92,7 +92,6 @@ pub struct Observed {
     pub claims: BTreeMap<u32, ClaimView>,
     /// PVCs of an earlier cluster that this one is to adopt but has not adopted yet, by ordinal.
     pub left: BTreeMap<u32, ClaimView>,
-    /// The StatefulSet, if there is one.
     pub stateful_set: Option<StatefulSetView>,
     /// The members' configuration files: name to content. None when the ConfigMap is not there.
     pub config: Option<BTreeMap<String, String>>,
@@ -167,7 +166,6 @@ pub struct LiveObjects {
     pub stateful_set: Option<StatefulSet>,
     /// Services by name.
     pub services: BTreeMap<String, Service>,
-    /// The PodDisruptionBudget.
     pub budget: Option<PodDisruptionBudget>,
     /// The NetworkPolicy: `None` if unknown, `Some(None)` if there is none.
     pub policy: Option<Option<NetworkPolicy>>,
@@ -187,9 +185,7 @@ pub struct PodView {
     pub revision: String,
     /// The pod's IP address, once assigned.
     pub ip: Option<String>,
-    /// The pod's creation time.
     pub created: Option<Timestamp>,
-    /// Whether the pod is being deleted.
     pub terminating: bool,
     /// Whether the etcd container is running.
     pub running: bool,
@@ -209,7 +205,6 @@ pub struct PodView {
     pub resynced: bool,
     /// Whether the pod was annotated so that the kubelet refreshes its configuration file.
     pub refreshed: bool,
-    /// The node that the pod is scheduled on.
     pub node: Option<String>,
     /// The etcd container's restart count.
     pub restarts: u32,
@@ -258,7 +253,6 @@ pub struct ContainerExit {
     pub reason: String,
     /// The termination message, which is the tail of the container's log.
     pub message: String,
-    /// When the container terminated.
     pub finished: Option<Timestamp>,
     /// How long the container had run.
     pub ran: Option<SignedDuration>,
@@ -270,11 +264,8 @@ pub struct ClaimView {
     pub uid: String,
     /// The PVC's `resourceVersion`.
     pub revision: String,
-    /// The PVC's creation time.
     pub created: Option<Timestamp>,
-    /// Whether the PVC is being deleted.
     pub terminating: bool,
-    /// Whether the PVC is bound to a volume.
     pub bound: bool,
     /// The requested storage size.
     pub requested: Option<Quantity>,
@@ -334,7 +325,6 @@ pub struct StatefulSetView {
     pub revision: String,
     /// The StatefulSet's `spec.replicas`.
     pub replicas: u32,
-    /// Whether the StatefulSet is being deleted.
     pub terminating: bool,
     /// Hash of the pod template.
     pub template: Option<String>,
@@ -358,19 +348,12 @@ pub enum Membership {
     /// No member was queried, for example because none is running.
     #[default]
     NotAsked,
-    /// No member could complete a linearizable read.
-    Unknown {
-        /// The error from the last member that was queried.
-        why: String,
-    },
+    /// No member could complete a linearizable read. `why` is the error from the last one that was queried.
+    Unknown { why: String },
     /// The cluster has quorum, but authentication keeps the operator from reading the member list.
     Withheld,
     /// The member list, confirmed by a linearizable read.
-    Known {
-        /// The cluster's ID.
-        cluster_id: u64,
-        members: Vec<Member>,
-    },
+    Known { cluster_id: u64, members: Vec<Member> },
 }
 
 impl Membership {
@@ -390,7 +373,17 @@ impl Membership {
     }
 }
 
+/// Parses a member ID in hexadecimal, as the status and annotations have it.
+pub(crate) fn parse_member_id(id: &str) -> Option<u64> {
+    u64::from_str_radix(id, 16).ok()
+}
+
 impl Observed {
+    /// Returns the StatefulSet's replicas, or 0 if there is no StatefulSet.
+    pub(crate) fn replicas(&self) -> u32 {
+        self.stateful_set.as_ref().map_or(0, |set| set.replicas)
+    }
+
     /// Returns the status of the member with this ordinal, if it responded. A responding member is running, even if the
     /// kubelet's pod status lags.
     #[must_use]
@@ -461,8 +454,7 @@ impl Observed {
         &self,
         identity: &ClusterIdentity,
     ) -> impl Iterator<Item = &MemberStatus> {
-        let members = self.status.members.iter();
-        members.filter(|it| identity.ordinal_of_name(&it.name).is_none())
+        self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
     /// Whether any external member is a voter. If none responds, those listed in the `remove-members` annotation are
@@ -478,8 +470,8 @@ impl Observed {
     #[must_use]
     pub fn unresponsive_reason(&self, ordinal: u32) -> String {
         let Some(pod) = self.pods.get(&ordinal) else {
-            let (mut strangers, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
-            let in_the_way = strangers.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
+            let (mut unowned, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
+            let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
             return match in_the_way {
                 Some(it) => {
                     format!("a pod named {} already exists and belongs to {}", it.name, it.owner)
@@ -499,12 +491,12 @@ impl Observed {
         if let Some(conflict) = foreign_cluster::port_conflict_message(pod) {
             return conflict;
         }
-        if let Some(trouble) = &pod.trouble {
-            let words = pod.last_exit.as_ref().filter(|_| !pod.running);
-            let words = words.and_then(|exit| ExitCause::of(&exit.message));
-            return match words {
-                Some(words) => format!("{words}: {trouble}"),
-                None => trouble.clone(),
+        if let Some(problem) = &pod.trouble {
+            let cause = pod.last_exit.as_ref().filter(|_| !pod.running);
+            let cause = cause.and_then(|exit| ExitCause::of(&exit.message));
+            return match cause {
+                Some(cause) => format!("{cause}: {problem}"),
+                None => problem.clone(),
             };
         }
         match self.reports.get(&ordinal) {

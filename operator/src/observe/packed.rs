@@ -53,7 +53,6 @@ impl Packer {
     /// Serializes and compresses an object.
     ///
     /// # Panics
-    ///
     /// Never: serialization fails only for maps with non-string keys, which Kubernetes types do not have.
     pub fn pack<K: Resource<DynamicType = ()> + Serialize>(&self, object: &K) -> Packed<K> {
         let text = serde_json::to_vec(object).expect("Kubernetes objects serialize to JSON");
@@ -84,7 +83,6 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
     /// Decompresses and deserializes the object.
     ///
     /// # Panics
-    ///
     /// Never: the JSON was serialized from the same type.
     #[must_use]
     pub fn unpack(&self) -> K {

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, status_request::STRAGGLER_TIMEOUT, views};
+use super::{PodView, parse_member_id, status_request::STRAGGLER_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
     backend::{
@@ -69,10 +69,7 @@ fn seed_view(pod: &Pod) -> SeedView {
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
     let view = views::pod_view(pod);
     SeedView {
-        member: pod
-            .annotations()
-            .get(SEED_MEMBER_ANNOTATION)
-            .and_then(|id| u64::from_str_radix(id, 16).ok()),
+        member: pod.annotations().get(SEED_MEMBER_ANNOTATION).and_then(|id| parse_member_id(id)),
         has_data: view.ready,
         pod: view,
         // etcd exits with an error when its pod is deleted.
@@ -129,7 +126,7 @@ fn failure_message(pod: &Pod) -> Option<String> {
     let log = exit.message.as_deref().unwrap_or_default();
     let last_line = log.lines().last().or(exit.reason.as_deref()).unwrap_or_default();
     let cause = match ExitCause::of(log) {
-        Some(words) => words.to_string(),
+        Some(cause) => cause.to_string(),
         None => last_line.chars().take(MAX_CAUSE_LENGTH).collect(),
     };
     Some(format!("container {name} exited with code {}: {cause}", exit.exit_code))

@@ -4,7 +4,7 @@
 //! Members cannot bootstrap a cluster (`plan/bootstrap/seed.rs`), but the operator may be upgraded while a status has
 //! `beganAgain`. Such a member keeps its old IDs, so its member list would be mistaken for the real one.
 
-use super::Observed;
+use super::{Observed, parse_member_id};
 use crate::{cluster::identity::ClusterIdentity, etcd::Member};
 
 const SPLIT_BRAIN_MESSAGE: &str = "it has bootstrapped an empty cluster, and writes to it will be lost: delete its PVC and then its pod, so that the operator replaces it";
@@ -13,7 +13,7 @@ impl Observed {
     /// Discards the status report of the member that the status marks with `beganAgain`.
     pub fn discard_split_brain_report(&mut self) {
         let marked = self.status.members.iter().find(|it| it.began_again);
-        self.second_cluster = marked.and_then(|it| u64::from_str_radix(&it.id, 16).ok());
+        self.second_cluster = marked.and_then(|it| parse_member_id(&it.id));
         if self.second_cluster.is_some_and(|id| self.report_of(id).is_some()) {
             self.reports.insert(0, Err(SPLIT_BRAIN_MESSAGE.to_owned()));
             self.databases.remove(&0);

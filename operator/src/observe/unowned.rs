@@ -127,7 +127,6 @@ pub struct EarlierCluster {
 /// operator has just written that object, so that the caches may not have it yet.
 ///
 /// # Errors
-///
 /// Fails if an API request fails.
 pub async fn find_unowned_objects(
     kube: &Client,
@@ -136,20 +135,22 @@ pub async fn find_unowned_objects(
     is_ours: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<UnownedObject>, kube::Error> {
     let identity = &desired.identity;
-    let look = OwnershipChecker { kube, identity, is_ours };
+    let checker = OwnershipChecker { kube, identity, is_ours };
     let [peers, clients] = [identity.peer_service_name(), identity.client_service_name()];
     let config = identity.config_map_name();
     let found = futures::try_join!(
-        look.check_object::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
-        look.check_object::<ConfigMap>(live.config_map.as_ref(), &config),
-        look.check_object::<Service>(live.services.get(&peers), &peers),
-        look.check_object::<Service>(live.services.get(&clients), &clients),
-        look.check_object::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
+        checker.check_object::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
+        checker.check_object::<ConfigMap>(live.config_map.as_ref(), &config),
+        checker.check_object::<Service>(live.services.get(&peers), &peers),
+        checker.check_object::<Service>(live.services.get(&clients), &clients),
+        checker.check_object::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
     )?;
     let (set, config, peers, clients, budget) = found;
     // If NetworkPolicies cannot be listed, the operator writes none, so none can conflict.
     let policy = match live.policy.as_ref().filter(|_| desired.network_policy.is_some()) {
-        Some(cached) => look.check_object::<NetworkPolicy>(cached.as_ref(), &identity.name).await?,
+        Some(cached) => {
+            checker.check_object::<NetworkPolicy>(cached.as_ref(), &identity.name).await?
+        }
         None => None,
     };
     Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
@@ -159,7 +160,6 @@ pub async fn find_unowned_objects(
 /// Namespace restore tools leave such pods.
 ///
 /// # Errors
-///
 /// Fails if an API request fails.
 pub async fn find_unowned_pods(
     kube: &Client,
@@ -195,14 +195,11 @@ struct OwnershipChecker<'a> {
 }
 
 impl OwnershipChecker<'_> {
-    async fn check_object<K>(
+    async fn check_object<K: Namespaced>(
         &self,
         cached: Option<&K>,
         name: &str,
-    ) -> Result<Option<UnownedObject>, kube::Error>
-    where
-        K: Namespaced,
-    {
+    ) -> Result<Option<UnownedObject>, kube::Error> {
         if let Some(cached) = cached {
             return Ok(check_ownership(self.identity, cached, name));
         }
@@ -296,8 +293,8 @@ mod tests {
         assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
         assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");
         for others in ["operator.etcd.io/v1alpha1", "etcd.aenix.io/v1alpha1"] {
-            let stranger = owned(others).expect("an unowned object");
-            assert!(stranger.owner.contains(others), "{}", stranger.owner);
+            let unowned = owned(others).expect("an unowned object");
+            assert!(unowned.owner.contains(others), "{}", unowned.owner);
         }
     }
 }

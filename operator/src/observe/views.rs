@@ -109,8 +109,7 @@ pub(super) fn waiting_message(state: &ContainerState) -> Option<String> {
 
 /// Returns the scheduler's reason and message for an unschedulable pod.
 pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
-    let mut conditions = status.conditions.iter().flatten();
-    let scheduled = conditions.find(|it| it.type_ == "PodScheduled")?;
+    let scheduled = status.conditions.iter().flatten().find(|it| it.type_ == "PodScheduled")?;
     (scheduled.status == "False").then(|| {
         let reason = scheduled.reason.clone().unwrap_or_default();
         format!("{reason}: {}", scheduled.message.clone().unwrap_or_default())
@@ -232,8 +231,7 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         owned: is_owned_by_cluster(set, identity),
         rendering: rendering::rendering_version(set),
         asks_for_restarts: template.is_some_and(|metadata| {
-            let annotations = metadata.annotations.as_ref();
-            annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION))
+            metadata.annotations.as_ref().is_some_and(|all| all.contains_key(RESTART_ANNOTATION))
         }),
     }
 }

@@ -20,14 +20,9 @@ impl ClaimView {
 /// Sets `home` on the PVC of each pod that is unschedulable because of its volume. Makes no API calls in a healthy
 /// cluster.
 pub async fn observe_volume_topology(kube: &Client, observed: &mut Observed) {
-    let stuck: Vec<u32> = observed
-        .pods
-        .iter()
-        .filter(|(_, pod)| is_blocked_by_volume(pod))
-        .map(|(ordinal, _)| *ordinal)
-        .collect();
-    for ordinal in stuck {
-        if let Some(claim) = observed.claims.get_mut(&ordinal)
+    for (ordinal, pod) in &observed.pods {
+        if is_blocked_by_volume(pod)
+            && let Some(claim) = observed.claims.get_mut(ordinal)
             && claim.home == VolumeReachability::Unknown
             && let Some(volume) = &claim.volume
         {
@@ -38,20 +33,20 @@ pub async fn observe_volume_topology(kube: &Client, observed: &mut Observed) {
 
 /// Whether the pod has no node and the scheduler's message mentions a volume.
 fn is_blocked_by_volume(pod: &PodView) -> bool {
-    let trouble = pod.trouble.as_deref().unwrap_or_default();
-    pod.node.is_none() && trouble.to_lowercase().contains("volume")
+    let problem = pod.trouble.as_deref().unwrap_or_default();
+    pod.node.is_none() && problem.to_lowercase().contains("volume")
 }
 
 /// Removes the names of PersistentVolumes that no longer exist from `names`.
 pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
-    let mut there = Vec::new();
+    let mut existing = Vec::new();
     for name in names.drain(..) {
         if !matches!(volumes.get_opt(&name).await, Ok(None)) {
-            there.push(name);
+            existing.push(name);
         }
     }
-    *names = there;
+    *names = existing;
 }
 
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
@@ -158,11 +153,8 @@ mod tests {
             ("topology.kubernetes.io/zone", "3", VolumeReachability::There),
             ("topology.ebs.csi.aws.com/zone", "3", VolumeReachability::There),
         ] {
-            assert_eq!(
-                topology_for_nodes(&affinity_terms(key, value), &nodes),
-                home,
-                "{key}={value}"
-            );
+            let found = topology_for_nodes(&affinity_terms(key, value), &nodes);
+            assert_eq!(found, home, "{key}={value}");
         }
     }
 

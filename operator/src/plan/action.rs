@@ -1,7 +1,7 @@
 //! The actions that a plan can contain, with their event reasons and messages.
 //!
 //! Invariants: an action identifies its target by UID or member ID, so it never affects a replacement with the same
-//! name.
+//! name. `id` is an etcd member ID, and `uid` is the UID of the pod or PVC that the action changes.
 
 use std::fmt;
 
@@ -12,133 +12,44 @@ use crate::api::version::EtcdVersion;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Add a member as a learner (`MemberAdd`).
-    AddLearner {
-        /// Ordinal of the new member.
-        ordinal: u32,
-    },
+    AddLearner { ordinal: u32 },
     /// Promote a learner to a voter (`MemberPromote`).
-    Promote {
-        /// Ordinal of the learner.
-        ordinal: u32,
-        /// The learner's member ID.
-        id: u64,
-    },
-    /// Transfer leadership, so that removing or restarting the leader causes no election.
-    MoveLeader {
-        /// Ordinal of the leader.
-        from: u32,
-        /// Ordinal of the new leader.
-        to: u32,
-        /// Member ID of the new leader.
-        id: u64,
-    },
+    Promote { ordinal: u32, id: u64 },
+    /// Transfer leadership, so that removing or restarting the leader causes no election. `from` and `to` are ordinals;
+    /// `id` is the new leader's.
+    MoveLeader { from: u32, to: u32, id: u64 },
     /// Remove a member from the cluster (`MemberRemove`).
-    RemoveMember {
-        /// Ordinal of the member.
-        ordinal: u32,
-        /// The etcd member ID.
-        id: u64,
-        /// Why the member is removed.
-        why: RemovalReason,
-    },
-    /// Transfer leadership to or from an external member.
-    PassLeadership {
-        /// Name of the leader.
-        from: String,
-        /// Name of the new leader.
-        to: String,
-        /// Member ID of the new leader.
-        id: u64,
-    },
+    RemoveMember { ordinal: u32, id: u64, why: RemovalReason },
+    /// Transfer leadership to or from an external member. `id` is the new leader's.
+    PassLeadership { from: String, to: String, id: u64 },
     /// Remove an external member (`MemberRemove`).
-    RemoveOther {
-        /// The etcd member ID.
-        id: u64,
-        /// The etcd member name.
-        name: String,
-    },
+    RemoveOther { id: u64, name: String },
     /// Change a member's peer URL to or from TLS (`MemberUpdate`).
-    UpdatePeerUrl {
-        /// Ordinal of the member.
-        ordinal: u32,
-        /// The etcd member ID.
-        id: u64,
-        /// Whether the new peer URL uses TLS.
-        secure: bool,
-    },
+    UpdatePeerUrl { ordinal: u32, id: u64, secure: bool },
     /// Delete a pod, so that the StatefulSet recreates it.
-    RestartPod {
-        /// Ordinal of the pod.
-        ordinal: u32,
-        /// UID of the pod, so that a replacement with the same name is not deleted.
-        uid: String,
-        /// Why the pod is restarted.
-        why: RestartReason,
-    },
+    RestartPod { ordinal: u32, uid: String, why: RestartReason },
     /// Update the image of a non-running pod in place. Recreating the pod would delete its terminating PVC.
-    UpdateImage {
-        /// Ordinal of the pod.
-        ordinal: u32,
-        /// UID of the pod.
-        uid: String,
-    },
+    UpdateImage { ordinal: u32, uid: String },
     /// Annotate a pod, so that the kubelet syncs it again immediately.
-    WakeKubelet {
-        /// Ordinal of the pod.
-        ordinal: u32,
-        /// UID of the pod.
-        uid: String,
-    },
+    WakeKubelet { ordinal: u32, uid: String },
     /// Expand a member's PVC.
-    GrowVolume {
-        /// Ordinal of the member.
-        ordinal: u32,
-        /// UID of the PVC.
-        uid: String,
-        /// The new storage request.
-        size: String,
-    },
+    GrowVolume { ordinal: u32, uid: String, size: String },
     /// Retain the PersistentVolume of a member that a recovery or restore leaves behind, so that it outlives its PVC.
-    KeepVolume {
-        /// Ordinal that the member had.
-        ordinal: u32,
-        /// UID of the PVC.
-        uid: String,
-        /// Name of the PersistentVolume.
-        volume: String,
-    },
+    KeepVolume { ordinal: u32, uid: String, volume: String },
     /// Disarm a `CORRUPT` alarm (`AlarmDeactivate`) once the corrupt member is gone. etcd rejects writes until then.
-    DisarmAlarm {
-        /// Member ID that the alarm names.
-        id: u64,
-    },
+    DisarmAlarm { id: u64 },
     /// Defragment a member's database to release its free space (`Defragment`).
-    Defragment {
-        /// Ordinal of the member.
-        ordinal: u32,
-        /// The etcd member ID.
-        id: u64,
-    },
+    Defragment { ordinal: u32, id: u64 },
     /// Disarm a `NOSPACE` alarm (`AlarmDeactivate`) once the database is below its quota. etcd rejects writes until
     /// then.
-    DisarmSpaceAlarm {
-        /// ID of the member.
-        id: u64,
-    },
-    /// Have etcd convert its databases to the format of an earlier minor release (`Downgrade`).
-    EnableDowngrade {
-        /// The target version. Only its major and minor parts matter.
-        to: EtcdVersion,
-    },
+    DisarmSpaceAlarm { id: u64 },
+    /// Have etcd convert its databases to the format of an earlier minor release (`Downgrade`). The patch
+    /// number of `to` is ignored.
+    EnableDowngrade { to: EtcdVersion },
     /// Cancel a downgrade that was enabled.
     CancelDowngrade,
     /// Delete the PVC of a removed member.
-    DeleteClaim {
-        /// Ordinal that the member had.
-        ordinal: u32,
-        /// UID of the PVC, so that a replacement with the same name is not deleted.
-        uid: String,
-    },
+    DeleteClaim { ordinal: u32, uid: String },
 }
 
 /// Why a pod is restarted.
@@ -338,8 +249,8 @@ impl fmt::Display for Action {
                     "remove learner {ordinal}, which started with the ID of the previous member"
                 )
             }
-            Self::RemoveMember { ordinal, why: RemovalReason::DataLost(damage), .. } => {
-                write!(f, "remove member {ordinal} to replace it: {damage}")
+            Self::RemoveMember { ordinal, why: RemovalReason::DataLost(loss), .. } => {
+                write!(f, "remove member {ordinal} to replace it: {loss}")
             }
             Self::UpdatePeerUrl { ordinal, secure, .. } => {
                 let how = if *secure { "TLS" } else { "plain HTTP" };

@@ -21,33 +21,16 @@ pub enum AuditFinding {
     Blind(String),
     /// The plan removes a voter although the remaining responsive voters are no quorum.
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
-    Quorum {
-        /// ID of the member to be removed.
-        id: u64,
-        /// Number of responsive voters after the removal.
-        left: usize,
-        /// Number of voters after the removal.
-        voters: usize,
-    },
+    Quorum { id: u64, left: usize, voters: usize },
     /// The plan scales the StatefulSet below a member's ordinal.
     #[error("scaling to {replicas} pods would leave member {ordinal} without a pod")]
-    PodsBelowMembers {
-        /// The planned StatefulSet replicas.
-        replicas: u32,
-        /// Ordinal of the member that would lose its pod.
-        ordinal: u32,
-    },
+    PodsBelowMembers { replicas: u32, ordinal: u32 },
     /// The plan writes `initial-cluster-state: new` for a cluster that is already bootstrapped.
     #[error("initial-cluster-state: new is planned for a cluster that has an ID")]
     SecondBirth,
     /// The plan restarts a responsive voter while another voter is unresponsive.
     #[error("the plan restarts healthy member {ordinal} while voter {silent:x} is not responding")]
-    RestartBesideSick {
-        /// Ordinal of the pod to be restarted.
-        ordinal: u32,
-        /// ID of the unresponsive voter.
-        silent: u64,
-    },
+    RestartBesideSick { ordinal: u32, silent: u64 },
     /// The plan restarts a healthy voter for a spec change while a learner is joining.
     #[error("the plan restarts member {0} for a spec change while a learner is joining")]
     RestartBesideLearner(u32),
@@ -59,14 +42,7 @@ pub enum AuditFinding {
     UnseenPod(u32),
     /// The plan promotes a learner although the responsive voters would be no quorum.
     #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]
-    Promotion {
-        /// ID of the learner to be promoted.
-        id: u64,
-        /// Number of responsive voters after the promotion.
-        left: usize,
-        /// Number of voters after the promotion.
-        voters: usize,
-    },
+    Promotion { id: u64, left: usize, voters: usize },
     /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
     #[error("the plan removes member {0:x} for data loss, but it responds and has its volume")]
     Unproven(u64),
@@ -75,14 +51,7 @@ pub enum AuditFinding {
         "removing healthy member {id:x} would leave {left} copies of the data instead of the \
          desired {wanted}"
     )]
-    Copies {
-        /// ID of the member to be removed.
-        id: u64,
-        /// Number of responsive voters after the removal.
-        left: u32,
-        /// The desired number of members.
-        wanted: u32,
-    },
+    Copies { id: u64, left: u32, wanted: u32 },
     /// The plan deletes a pod whose terminating PVC holds a member's data.
     #[error(
         "the plan deletes the pod of member {0} while its PVC is being deleted, which would \
@@ -117,11 +86,8 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
     let mut findings = Vec::new();
     let bootstrapped = observed.status.cluster_id.is_some()
         || matches!(observed.membership, Membership::Known { .. });
-    let writes_new = plan
-        .config
-        .iter()
-        .flat_map(|files| files.values())
-        .any(|file| file.contains("initial-cluster-state: new"));
+    let mut files = plan.config.iter().flat_map(|files| files.values());
+    let writes_new = files.any(|file| file.contains("initial-cluster-state: new"));
     if bootstrapped && writes_new {
         findings.push(AuditFinding::SecondBirth);
     }
@@ -141,11 +107,9 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             }
         }
         Some(members) => {
-            let ordinals: BTreeSet<u32> = members
-                .iter()
-                .flat_map(|m| m.peer_urls.iter())
-                .filter_map(|url| desired.identity.ordinal_of_url(url))
-                .collect();
+            let urls = members.iter().flat_map(|m| &m.peer_urls);
+            let ordinals: BTreeSet<u32> =
+                urls.filter_map(|url| desired.identity.ordinal_of_url(url)).collect();
             findings.extend(check_replicas(desired, observed, plan, &ordinals));
             findings.extend(check_claim_deletion(plan, &ordinals));
             findings.extend(check_peer_listener(observed, plan));
@@ -214,16 +178,14 @@ fn is_restore_ready(observed: &Observed) -> bool {
 
 /// Checks that a running pod listens on its new peer URL. A recreated pod listens on both URLs.
 fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
-    let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else {
-        return None;
-    };
+    let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else { return None };
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running)?;
-    let deaf = match pod.peers {
+    let is_not_listening = match pod.peers {
         PeerListeners::Plain => secure,
         PeerListeners::Both => false,
         PeerListeners::Secure => !secure,
     };
-    deaf.then_some(AuditFinding::NoListener(ordinal))
+    is_not_listening.then_some(AuditFinding::NoListener(ordinal))
 }
 
 fn check_claim_deletion(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<AuditFinding> {
@@ -235,19 +197,20 @@ fn check_claim_deletion(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<AuditFi
     }
 }
 
+fn sees_leader(observed: &Observed, id: u64) -> bool {
+    observed.report_of(id).is_some_and(|report| report.leader.is_some())
+}
+
+/// Returns the number of voters, and how many of them see a leader.
+fn count_voters(observed: &Observed, ids: impl Iterator<Item = u64>) -> (usize, usize) {
+    ids.fold((0, 0), |(all, led), id| (all + 1, led + usize::from(sees_leader(observed, id))))
+}
+
 fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
-    let Some(Action::Promote { id, .. }) = plan.action else {
-        return None;
-    };
+    let Some(Action::Promote { id, .. }) = plan.action else { return None };
     let members = observed.membership.members()?;
     let after = members.iter().filter(|m| !m.learner || m.id == id);
-    let (mut voters, mut left) = (0, 0);
-    for member in after {
-        voters += 1;
-        left += usize::from(
-            observed.report_of(member.id).is_some_and(|report| report.leader.is_some()),
-        );
-    }
+    let (voters, left) = count_voters(observed, after.map(|m| m.id));
     (2 * left <= voters).then_some(AuditFinding::Promotion { id, left, voters })
 }
 
@@ -269,8 +232,8 @@ fn check_external_members(
             let all = voters.clone().count() + 1;
             let others = voters.filter(|it| !ours(it)).count();
             let mut theirs = members.iter().filter(|it| !ours(it));
-            let is_told = theirs.all(|it| dismissed.contains(&it.id));
-            (others > 0 && !is_told && 2 * others <= all)
+            let is_approved = theirs.all(|it| dismissed.contains(&it.id));
+            (others > 0 && !is_approved && 2 * others <= all)
                 .then_some(AuditFinding::TakesTheMajority(id))
         }
         _ => None,
@@ -294,21 +257,19 @@ fn check_force_new_cluster(
         return None;
     }
     let voters = observed.status.members.iter().filter(|m| !m.learner);
-    let (mut all, mut lead) = (0, 0);
-    for voter in voters {
-        all += 1;
-        let id = u64::from_str_radix(&voter.id, 16).unwrap_or(0);
-        lead += usize::from(observed.report_of(id).is_some_and(|report| report.leader.is_some()));
-    }
+    let ids = voters.map(|it| u64::from_str_radix(&it.id, 16).unwrap_or(0));
+    let (all, lead) = count_voters(observed, ids);
     let next = observed.status.recoveries + observed.status.unused_approvals + 1;
-    let word = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
+    let approval = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
     if observed.membership.members().is_some() {
         Some(AuditFinding::Forced("while the cluster has quorum"))
     } else if !has_forced_config(observed) && 2 * lead > all {
         Some(AuditFinding::Forced("while most members see a leader"))
     } else if files.len() != 1 {
         Some(AuditFinding::Forced("for several members at once"))
-    } else if !has_forced_config(observed) && (word.is_none() || desired.recovery_token != word) {
+    } else if !has_forced_config(observed)
+        && (approval.is_none() || desired.recovery_token != approval)
+    {
         Some(AuditFinding::Forced("without the user's approval"))
     } else {
         None
@@ -414,9 +375,7 @@ fn check_action_during_recovery(
 }
 
 fn check_restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
-    let Some(Action::RestartPod { ordinal, uid, .. }) = &plan.action else {
-        return None;
-    };
+    let Some(Action::RestartPod { ordinal, uid, .. }) = &plan.action else { return None };
     if observed.pods.get(ordinal).map(|pod| &pod.uid) != Some(uid) {
         return Some(AuditFinding::UnseenPod(*ordinal));
     }
@@ -424,15 +383,14 @@ fn check_restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<
     if action.is_some_and(|action| is_lost_ca_restart(desired, observed, action)) {
         return None;
     }
-    let answers = |id| observed.report_of(id).is_some_and(|report| report.leader.is_some());
     let own =
         |member: &Member| desired.identity.ordinal_of_member(&member.peer_urls) == Some(*ordinal);
     let voters = observed.membership.members()?.iter();
     let (own, others): (Vec<_>, Vec<_>) =
         voters.filter(|member| !member.learner).partition(|member| own(member));
-    let sound = own.iter().any(|member| answers(member.id));
-    let silent = others.iter().find(|member| !answers(member.id))?.id;
-    sound.then_some(AuditFinding::RestartBesideSick { ordinal: *ordinal, silent })
+    let is_healthy = own.iter().any(|member| sees_leader(observed, member.id));
+    let silent = others.iter().find(|member| !sees_leader(observed, member.id))?.id;
+    is_healthy.then_some(AuditFinding::RestartBesideSick { ordinal: *ordinal, silent })
 }
 
 /// Checks that a rollout restarts no healthy voter that is the leader, and none while a learner is joining.
@@ -447,8 +405,8 @@ fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option
     };
     let report = observed.report_by_ordinal(ordinal)?;
     let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
-    let sound = report.leader.is_some() && report.errors.is_empty();
-    if !(serves && sound) || report.learner {
+    let is_healthy = report.leader.is_some() && report.errors.is_empty();
+    if !(serves && is_healthy) || report.learner {
         return None;
     }
     let learner = members.iter().any(|member| member.learner);
@@ -471,10 +429,6 @@ fn check_removal(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let members = observed.membership.members()?;
     let removed_votes = members.iter().any(|member| member.id == id && !member.learner);
     let rest = members.iter().filter(|member| !member.learner && member.id != id);
-    let (mut voters, mut left) = (0, 0);
-    for member in rest {
-        voters += 1;
-        left += usize::from(observed.report_of(member.id).is_some_and(|r| r.leader.is_some()));
-    }
+    let (voters, left) = count_voters(observed, rest.map(|m| m.id));
     (removed_votes && 2 * left <= voters).then_some(AuditFinding::Quorum { id, left, voters })
 }

@@ -52,20 +52,20 @@ pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timest
 
 /// The release that members run, if the spec names another one and the change has not begun.
 fn running_release(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
-    let (versions, wanted) = (recorded_versions(desired, observed), desired.version);
+    let (versions, target) = (recorded_versions(desired, observed), desired.version);
     let version = versions.iter().copied().max()?;
     // The spec names an earlier minor release here only once etcd has prepared the databases for it.
-    if versions.contains(&wanted) || version.is_later_minor_than(wanted) {
+    if versions.contains(&target) || version.is_later_minor_than(target) {
         return None;
     }
     let template = observed.stateful_set.iter().filter_map(|set| set.image.as_ref());
     let pods = observed.pods.values().filter_map(|pod| pod.image.as_ref());
     let images: Vec<&String> = pods.chain(template).collect();
     // A member may have started on a later minor release unobserved, and etcd cannot go back from there by a restart.
-    let has_begun = |image: &&String| {
-        version_from_image(image).is_some_and(|it| it == wanted || it.is_later_minor_than(version))
+    let is_upgraded = |image: &&String| {
+        version_from_image(image).is_some_and(|it| it == target || it.is_later_minor_than(version))
     };
-    if images.iter().any(has_begun) || restore_needs_upgrade(desired, observed, version) {
+    if images.iter().any(is_upgraded) || restore_needs_upgrade(desired, observed, version) {
         return None;
     }
     // Only the image in use is known to exist: the spec's repository may lack the old version, or tag it differently.
@@ -92,8 +92,8 @@ fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion>
 
 fn has_pull_error(observed: &Observed, image: &String) -> bool {
     let pods = observed.pods.values().filter(|pod| pod.image.as_ref() == Some(image));
-    let mut troubles = pods.filter_map(|pod| pod.trouble.as_deref());
-    troubles.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
+    let mut problems = pods.filter_map(|pod| pod.trouble.as_deref());
+    problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
 /// Whether an in-place restore uses a snapshot that the running release cannot read. The restore request then approves
@@ -128,10 +128,10 @@ fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool 
 
 /// Whether Kubernetes cannot schedule or start the pod. Lost data does not count: no edit brings it back.
 fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
-    let trouble = pod.trouble.as_deref().unwrap_or_default();
-    let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&trouble);
+    let problem = pod.trouble.as_deref().unwrap_or_default();
+    let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&problem);
     let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= POD_START_TIMEOUT);
-    let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|words| words.tell_of_a_loss());
+    let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|cause| cause.tell_of_a_loss());
     !pod.running && is_late && !is_starting && !has_lost_data
 }
 

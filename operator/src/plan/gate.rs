@@ -36,43 +36,27 @@ impl Gate {
     pub fn new(observed: &Observed, members: &[Member]) -> Self {
         let leader = observed.leader();
         let staying = serving_members(observed);
-        let voters = members
-            .iter()
-            .filter(|member| !member.learner)
-            .map(|member| {
-                let report = observed.report_of(member.id);
-                let healthy = report.is_some_and(|report| agrees_on_leader(report, leader))
-                    && staying.contains(&member.id)
-                    && !observed.corruption.is_member_corrupt(member.id);
-                (member.id, healthy)
-            })
-            .collect();
-        let sees_leader = |member: &&Member| {
-            let report = observed.report_of(member.id);
-            report.is_some_and(|report| report.leader.is_some())
+        let ids = members.iter().filter(|member| !member.learner).map(|member| member.id);
+        let is_healthy = |id: u64| {
+            observed.report_of(id).is_some_and(|report| agrees_on_leader(report, leader))
+                && staying.contains(&id)
+                && !observed.corruption.is_member_corrupt(id)
         };
-        let counted_on = members
-            .iter()
-            .filter(|member| !member.learner)
-            .filter(sees_leader)
-            .map(|member| member.id)
-            .collect();
-        Self { voters, counted_on }
+        let sees_leader = |id: &u64| observed.report_of(*id).is_some_and(|it| it.leader.is_some());
+        let voters = ids.clone().map(|id| (id, is_healthy(id))).collect();
+        Self { voters, counted_on: ids.filter(sees_leader).collect() }
     }
 
-    /// Returns the number of healthy voters.
     #[must_use]
     pub fn healthy_count(&self) -> usize {
         self.voters.values().filter(|healthy| **healthy).count()
     }
 
-    /// Returns the number of voters.
     #[must_use]
     pub fn voter_count(&self) -> usize {
         self.voters.len()
     }
 
-    /// Whether the voter with this ID is healthy.
     #[must_use]
     pub fn is_healthy(&self, id: u64) -> bool {
         self.voters.get(&id).copied().unwrap_or(false)
@@ -92,7 +76,6 @@ impl Gate {
     /// Checks that this member can be removed.
     ///
     /// # Errors
-    ///
     /// Fails if the remaining healthy voters would be no quorum.
     pub fn check_removal(&self, id: u64) -> Result<(), QuorumError> {
         let leaving = usize::from(self.voters.contains_key(&id));
@@ -103,7 +86,6 @@ impl Gate {
     /// Checks that a responsive learner can be promoted.
     ///
     /// # Errors
-    ///
     /// Fails if the healthy voters, including the new one, would be no quorum.
     pub fn check_promotion(&self) -> Result<(), QuorumError> {
         Self::check_quorum(self.healthy_count() + 1, self.voter_count() + 1)
@@ -112,7 +94,6 @@ impl Gate {
     /// Checks that a learner that does not respond yet can be promoted.
     ///
     /// # Errors
-    ///
     /// Fails if the current healthy voters would be no quorum of the larger cluster.
     pub fn check_unresponsive_promotion(&self) -> Result<(), QuorumError> {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
@@ -122,7 +103,6 @@ impl Gate {
     /// or more voters this keeps quorum; with one or two, the restart that the user asked for briefly loses it.
     ///
     /// # Errors
-    ///
     /// Fails if the voter has a leader and another voter is unhealthy.
     pub fn check_restart(&self, id: u64) -> Result<(), QuorumError> {
         let others = self.voter_count() - usize::from(self.voters.contains_key(&id));
@@ -143,14 +123,11 @@ impl Gate {
     /// Checks that this voter can be stopped indefinitely.
     ///
     /// # Errors
-    ///
     /// Fails if it cannot be restarted, or the remaining healthy voters would be no quorum.
     pub fn check_stop(&self, id: u64) -> Result<(), QuorumError> {
         self.check_restart(id)?;
-        Self::check_quorum(
-            self.healthy_count() - usize::from(self.is_healthy(id)),
-            self.voter_count(),
-        )
+        let healthy = self.healthy_count() - usize::from(self.is_healthy(id));
+        Self::check_quorum(healthy, self.voter_count())
     }
 
     fn check_quorum(healthy: usize, voters: usize) -> Result<(), QuorumError> {

@@ -138,17 +138,15 @@ fn paused_plan(plan: Plan) -> Plan {
 }
 
 fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    if let Some(stranger) = observed.strangers.first()
+    if let Some(unowned) = observed.strangers.first()
         && !bootstrap::is_bootstrapped(observed)
     {
-        return Plan::wait(Waiting::NotOurs(stranger.clone())).with_rule(names::SPARE_OTHERS);
+        return Plan::wait(Waiting::NotOurs(unowned.clone())).with_rule(names::SPARE_OTHERS);
     }
     if observed.stateful_set.as_ref().is_some_and(|set| !set.owned) {
-        return Plan::wait(Waiting::Leftovers {
-            member: desired.identity.name.clone(),
-            what: "StatefulSet",
-        })
-        .with_rule(names::SPARE_OTHERS);
+        let waiting =
+            Waiting::Leftovers { member: desired.identity.name.clone(), what: "StatefulSet" };
+        return Plan::wait(waiting).with_rule(names::SPARE_OTHERS);
     }
     let mut plan = match restore::in_place::plan(desired, observed, now) {
         Some(plan) => {
@@ -205,17 +203,17 @@ fn plan_login_required(desired: &Desired, observed: &Observed, now: Timestamp) -
 /// Plans for a cluster without quorum, adding repairs that are safe without it.
 fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let mut plan = plan_unknown_membership(desired, observed, now, why);
-    let begun = plan.action.take();
-    let ordinal = begun.as_ref().and_then(Action::ordinal);
-    let spared =
-        begun.map(|action| membership::evacuate::guard_deleted_claim(desired, observed, action));
-    if let Some(ordinal) = ordinal.filter(|_| matches!(spared, Some(Err(_))))
+    let planned = plan.action.take();
+    let ordinal = planned.as_ref().and_then(Action::ordinal);
+    let guarded =
+        planned.map(|action| membership::evacuate::guard_deleted_claim(desired, observed, action));
+    if let Some(ordinal) = ordinal.filter(|_| matches!(guarded, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
         let advice = recovery::advice::deleted_claim_advice(desired, observed, ordinal, now);
         (*trouble, plan.approvals) = (Some(advice.message), advice.approvals);
     }
-    match spared {
+    match guarded {
         Some(Ok(action)) => Plan { action: Some(action), ..plan },
         _ => plan.with_action(rules::repair_without_quorum(desired, observed, now)),
     }
@@ -228,8 +226,8 @@ fn plan_unknown_membership(
     now: Timestamp,
     why: &str,
 ) -> Plan {
-    let happened = bootstrap::is_bootstrapped(observed);
-    if desired.size > 0 && happened {
+    let is_bootstrapped = bootstrap::is_bootstrapped(observed);
+    if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
         return bootstrap::report_first_start(plan, desired, observed).with_rule(names::RECOVER);
     }
@@ -248,11 +246,11 @@ fn plan_unknown_membership(
     {
         return restore::plan(desired, observed, now).with_rule(names::BEGIN);
     }
-    if desired.size > 0 || (!happened && observed.stateful_set.is_none()) {
+    if desired.size > 0 || (!is_bootstrapped && observed.stateful_set.is_none()) {
         return bootstrap::plan(desired, observed, now).with_rule(names::BEGIN);
     }
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
-    let live = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let live = observed.replicas();
     if live > 0 && observed.has_external_voters(&desired.identity) {
         // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
         // one.
@@ -351,7 +349,7 @@ fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[
         let by_address = desired.identity.ordinal_of_member(&member.peer_urls);
         by_address.or_else(|| pod_of(member.id))
     });
-    let live = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let live = observed.replicas();
     let pods = ours.max().map_or(0, |highest| highest + 1).max(live);
     Plan {
         replicas: (desired.size > 0).then_some(pods),
@@ -362,14 +360,8 @@ fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[
 }
 
 fn foreign_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
-    members
-        .iter()
-        .filter(|member| {
-            let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
-            ordinal.is_none()
-        })
-        .flat_map(|member| member.peer_urls.clone())
-        .collect()
+    let is_foreign = |it: &&Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
+    members.iter().filter(is_foreign).flat_map(|member| member.peer_urls.clone()).collect()
 }
 
 fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
@@ -384,10 +376,8 @@ fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
 /// Returns the reason for waiting if Kubernetes rejects the creation of a member's pod.
 fn pod_creation_rejected(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let (ordinal, why) = observed.refused_pods.first_key_value()?;
-    Some(Waiting::KubernetesRefuses {
-        what: format!("create Pod {}", desired.identity.member(*ordinal)),
-        why: why.clone(),
-    })
+    let what = format!("create Pod {}", desired.identity.member(*ordinal));
+    Some(Waiting::KubernetesRefuses { what, why: why.clone() })
 }
 
 impl Plan {

@@ -8,3 +8,9 @@ pub(super) enum RuleOutcome {
     Wait(Waiting),
     Settled,
 }
+
+impl RuleOutcome {
+    pub(super) fn into_action(self) -> Option<Action> {
+        if let Self::Act(action) = self { Some(action) } else { None }
+    }
+}

@@ -11,9 +11,7 @@ use crate::{
 /// An annotation that the user can set to approve a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Approval {
-    /// The annotation key.
     pub annotation: &'static str,
-    /// The annotation value.
     pub value: String,
 }
 

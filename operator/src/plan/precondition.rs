@@ -64,7 +64,7 @@ impl Plan {
         desired: &Desired,
         observed: &Observed,
     ) -> Option<Precondition> {
-        let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+        let runs = observed.replicas() > 0;
         match (self.replicas, desired.size) {
             (Some(0), 0) => runs.then_some(Precondition::MayStop),
             (Some(0), _) => Some(Precondition::MakesRoom),
@@ -81,9 +81,7 @@ impl Action {
             Self::RemoveMember { ordinal, id, why } => {
                 let cause = match why {
                     RemovalReason::ScaleDown => Some(Precondition::IsTooMany(*id)),
-                    RemovalReason::DataLost(damage) => {
-                        Some(Precondition::IsLost(*ordinal, *damage))
-                    }
+                    RemovalReason::DataLost(loss) => Some(Precondition::IsLost(*ordinal, *loss)),
                     _ => None,
                 };
                 vec![cause, Some(Precondition::OthersAnswer(*ordinal))]
@@ -105,11 +103,11 @@ impl Action {
 fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
-    let question = |ordinal: &u32| {
+    let precondition = |ordinal: &u32| {
         let is_usable = observed.claims.get(ordinal).is_some_and(ClaimView::has_volume);
         (!is_usable).then_some(Precondition::LacksClaim(*ordinal))
     };
-    serving.map(question).collect()
+    serving.map(precondition).collect()
 }
 
 /// Returns the preconditions for a restart. The node is not checked if the pod is already down, or during a quorum

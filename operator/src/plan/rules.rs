@@ -33,7 +33,7 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "restart pods that are in the way of a member's",
-        |cluster, _| outcome_from_action(blocking_pod::restart_blocking_pod(cluster)),
+        |cluster, _| act(blocking_pod::restart_blocking_pod(cluster)),
         Some(|desired, observed, _| blocking_pod::restart_without_quorum(desired, observed)),
     ),
     (
@@ -43,38 +43,32 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "restart members that trust nobody who signs",
-        |cluster, _| {
-            outcome_from_action(lost_ca::restart_next_member(cluster.desired, cluster.observed))
-        },
+        |cluster, _| act(lost_ca::restart_next_member(cluster.desired, cluster.observed)),
         Some(|desired, observed, _| lost_ca::restart_next_member(desired, observed)),
     ),
     (
         "spare members the back-off of their container",
-        |cluster, now| {
-            outcome_from_action(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now))
-        },
+        |cluster, now| act(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now)),
         Some(crash_backoff::skip_backoff),
     ),
     (
         "start members that were stopped on demand",
-        |cluster, _| {
-            outcome_from_action(fence::restart_unfenced(cluster.desired, cluster.observed))
-        },
+        |cluster, _| act(fence::restart_unfenced(cluster.desired, cluster.observed)),
         Some(|desired, observed, _| fence::restart_unfenced(desired, observed)),
     ),
     (
         "have the kubelet look at a pod again",
-        |cluster, now| outcome_from_action(crash_backoff::resync_stuck_pod(cluster.observed, now)),
+        |cluster, now| act(crash_backoff::resync_stuck_pod(cluster.observed, now)),
         Some(|_, observed, now| crash_backoff::resync_stuck_pod(observed, now)),
     ),
     (
         "end a wait of new members for each other",
-        |cluster, now| outcome_from_action(startup_deadlock::break_deadlock(cluster, now)),
+        |cluster, now| act(startup_deadlock::break_deadlock(cluster, now)),
         None,
     ),
     (
         "restart members that have lost touch with the others",
-        |cluster, now| outcome_from_action(isolated_member::restart_isolated_voter(cluster, now)),
+        |cluster, now| act(isolated_member::restart_isolated_voter(cluster, now)),
         Some(isolated_member::restart_without_quorum),
     ),
     ("promote learners", grow::reconcile_learners, None),
@@ -110,7 +104,7 @@ pub fn rule_names() -> impl Iterator<Item = &'static str> {
     OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
 }
 
-fn outcome_from_action(action: Option<Action>) -> RuleOutcome {
+fn act(action: Option<Action>) -> RuleOutcome {
     action.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
 
@@ -120,18 +114,18 @@ pub(super) fn next_step(
     now: Timestamp,
 ) -> (RuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let spare = |action| evacuate::guard_deleted_claim(desired, observed, action);
+    let guard = |action| evacuate::guard_deleted_claim(desired, observed, action);
     match recover::finish_recovery(cluster, now) {
         RuleOutcome::Settled => {}
         RuleOutcome::Act(action) => {
-            return (spare(action).map_or_else(RuleOutcome::Wait, RuleOutcome::Act), Some(RECOVER));
+            return (guard(action).map_or_else(RuleOutcome::Wait, RuleOutcome::Act), Some(RECOVER));
         }
         wait @ RuleOutcome::Wait(_) => return (wait, Some(RECOVER)),
     }
     let mut waiting = None;
     for (name, rule, _) in RULES {
         match rule(cluster, now) {
-            RuleOutcome::Act(action) => match spare(action) {
+            RuleOutcome::Act(action) => match guard(action) {
                 Ok(action) => return (RuleOutcome::Act(action), Some(name)),
                 Err(reason) => waiting = waiting.or(Some((reason, name))),
             },
@@ -178,19 +172,19 @@ fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     let version = desired.version_refused.map(Waiting::VersionRefused);
     let why = desired.refused.clone();
     let version = version.or(why.map(|why| Waiting::SpecRefused { why }));
-    let strangers = || observed.strangers.first().cloned().map(Waiting::NotOurs);
+    let unowned = || observed.strangers.first().cloned().map(Waiting::NotOurs);
     let waiting =
-        version.or_else(|| volumes::check_storage_change(desired, observed)).or_else(strangers);
+        version.or_else(|| volumes::check_storage_change(desired, observed)).or_else(unowned);
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
 /// Reports an unhealthy voter when no rule has anything to do.
 fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
-    let sick = cluster.gate.unhealthy_voters().next();
-    if let Some(waiting) = sick.and_then(|_| fence::wait_while_fenced(cluster)) {
+    let unhealthy = cluster.gate.unhealthy_voters().next();
+    if let Some(waiting) = unhealthy.and_then(|_| fence::wait_while_fenced(cluster)) {
         return RuleOutcome::Wait(waiting);
     }
-    match sick {
+    match unhealthy {
         Some(id) => {
             let why =
                 [Some(cluster.unhealthy_reason(id)), external_removal::removal_advice(cluster, id)];

@@ -20,7 +20,7 @@ use crate::{
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
 const RESTORING_MESSAGE: &str = "the backup is being restored";
-/// The message for a restore that has a problem. `legacy::restore_failure` matches this text.
+/// The message for a restore that has a problem. `legacy_messages::restore_failure` matches this text.
 const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
 /// The reason why the planner cannot make progress right now.
@@ -136,7 +136,7 @@ enum WaitCategory {
     /// A normal step that ends once a member's pod is running.
     Start,
     /// A fault that may end once a member's pod is running.
-    Sick,
+    Unhealthy,
     /// A fault that needs the user's attention.
     Fault,
     /// The cluster is healthy, and the remaining work waits for a maintenance window.
@@ -157,7 +157,7 @@ impl Waiting {
     pub fn is_fault(&self) -> bool {
         matches!(
             self.describe(|_| ()).1,
-            WaitCategory::Sick | WaitCategory::Fault | WaitCategory::Refused
+            WaitCategory::Unhealthy | WaitCategory::Fault | WaitCategory::Refused
         )
     }
 
@@ -175,7 +175,7 @@ impl Waiting {
 
     /// Whether this wait may end once a member's pod is running.
     pub(crate) fn awaits_pod(&self) -> bool {
-        matches!(self.describe(|_| ()).1, WaitCategory::Start | WaitCategory::Sick)
+        matches!(self.describe(|_| ()).1, WaitCategory::Start | WaitCategory::Unhealthy)
     }
 
     /// Returns the condition reason, the category, and the result of calling `write` on the message. The callback
@@ -185,92 +185,90 @@ impl Waiting {
         &self,
         write: impl FnOnce(fmt::Arguments<'_>) -> T,
     ) -> (&'static str, WaitCategory, T) {
-        macro_rules! words {
-            ($($words:tt)*) => { write(format_args!($($words)*)) };
+        use WaitCategory::{Fault, Refused, Scheduled, Start, Step, Unhealthy};
+        macro_rules! message {
+            ($($format:tt)*) => { write(format_args!($($format)*)) };
         }
-        let fault_if = |fault: &bool| if *fault { WaitCategory::Fault } else { WaitCategory::Step };
+        let fault_if = |fault: &bool| if *fault { Fault } else { Step };
         match self {
             Self::FirstMembers { answering, wanted, trouble } => (
                 "FirstMembersStarting",
-                WaitCategory::Start,
-                words!(
+                Start,
+                message!(
                     "{answering} of {wanted} initial members are responding{}",
                     parenthesized(trouble)
                 ),
             ),
             Self::Restoring { trouble, fault } => {
                 let what = if *fault { RESTORE_FAULT_MESSAGE } else { RESTORING_MESSAGE };
-                ("Restoring", fault_if(fault), words!("{what}{}", parenthesized(trouble)))
+                ("Restoring", fault_if(fault), message!("{what}{}", parenthesized(trouble)))
             }
             Self::RestorePending { why, fault } => (
                 "RestorePending",
                 fault_if(fault),
-                words!("the restore has not started yet, and the cluster is unchanged: {why}"),
+                message!("the restore has not started yet, and the cluster is unchanged: {why}"),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "no majority of members is responding, so the operator makes no changes \
                      until quorum returns: {why}{}{}",
                     parenthesized(trouble),
                     advice.as_ref().map_or_else(String::new, |advice| format!("; {advice}"))
                 ),
             ),
-            Self::QuorumLost { loss, advice } => (
-                "QuorumLost",
-                WaitCategory::Fault,
-                words!("quorum is permanently lost: {loss}; {advice}"),
-            ),
+            Self::QuorumLost { loss, advice } => {
+                ("QuorumLost", Fault, message!("quorum is permanently lost: {loss}; {advice}"))
+            }
             Self::Recovering { member, trouble } => (
                 "Recovering",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "recovering lost quorum from {member}, as requested by the annotation{}",
                     parenthesized(trouble)
                 ),
             ),
             Self::LearnerStarting { member, trouble } => (
                 "LearnerStarting",
-                WaitCategory::Start,
-                words!("learner {member} has not started yet{}", parenthesized(trouble)),
+                Start,
+                message!("learner {member} has not started yet{}", parenthesized(trouble)),
             ),
             Self::LearnerBehind { member, entries } => {
                 let entries = round_to_leading_digit(*entries);
                 let message =
-                    words!("learner {member} is about {entries} log entries behind the leader");
-                ("LearnerBehind", WaitCategory::Step, message)
+                    message!("learner {member} is about {entries} log entries behind the leader");
+                ("LearnerBehind", Step, message)
             }
             Self::QuorumAtRisk { step, refusal } => {
-                ("QuorumAtRisk", WaitCategory::Fault, words!("not safe to {step}: {refusal}"))
+                ("QuorumAtRisk", Fault, message!("not safe to {step}: {refusal}"))
             }
             Self::Leftovers { member, what } => (
                 "WaitingForCleanup",
-                WaitCategory::Step,
-                words!("the {what} of the previous {member} is still being deleted"),
+                Step,
+                message!("the {what} of the previous {member} is still being deleted"),
             ),
             Self::VolumeGoing { member } => (
                 "VolumeClaimTerminating",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "the PVC of {member} was deleted: do not delete the pod, or its data will \
                      be lost; the operator adds another member first, then replaces this one"
                 ),
             ),
-            Self::VoterUnhealthy { member, why } => (
-                "MemberUnhealthy",
-                WaitCategory::Sick,
-                words!("member {member} is not healthy: {why}"),
-            ),
+            Self::VoterUnhealthy { member, why } => {
+                ("MemberUnhealthy", Unhealthy, message!("member {member} is not healthy: {why}"))
+            }
             Self::Rollout { next, asked: true, why, .. } => {
-                let message =
-                    words!("{next} will be restarted, as requested by its annotation, once {why}");
-                ("RollingOut", WaitCategory::Step, message)
+                let message = message!(
+                    "{next} will be restarted, as requested by its annotation, once {why}"
+                );
+                ("RollingOut", Step, message)
             }
             Self::OutsideWindow { what, opens, word, unread, .. } => (
                 "OutsideWindow",
-                WaitCategory::Scheduled,
-                words!(
+                Scheduled,
+                message!(
                     "{what} is waiting for {}; to run it now: {word}{}",
                     match opens {
                         Some(opens) => format!("the maintenance window that opens at {opens}"),
@@ -285,30 +283,28 @@ impl Waiting {
             ),
             Self::Rollout { change, done, total, next, why, .. } => {
                 let what = describe_rollout(change.as_ref());
-                let message = words!("{what}: {done} of {total} done, {next} is next once {why}");
-                ("RollingOut", WaitCategory::Step, message)
+                let message = message!("{what}: {done} of {total} done, {next} is next once {why}");
+                ("RollingOut", Step, message)
             }
             Self::Defragmentation { member, why } => (
                 "DefragmentationPending",
-                WaitCategory::Step,
-                words!("{member} will be defragmented once {why}"),
+                Step,
+                message!("{member} will be defragmented once {why}"),
             ),
-            Self::VersionRefused(refused) => {
-                (refused.reason(), WaitCategory::Refused, words!("{refused}"))
-            }
-            Self::SpecRefused { why } => ("InvalidSpec", WaitCategory::Refused, words!("{why}")),
+            Self::VersionRefused(refused) => (refused.reason(), Refused, message!("{refused}")),
+            Self::SpecRefused { why } => ("InvalidSpec", Refused, message!("{why}")),
             Self::VolumeShrinkRefused { wanted, has } => (
                 "VolumeShrinkRefused",
-                WaitCategory::Refused,
-                words!(
+                Refused,
+                message!(
                     "volumes cannot shrink from {has} to {wanted}; set spec.storage.size to \
                      {has} or more"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
-                WaitCategory::Refused,
-                words!(
+                Refused,
+                message!(
                     "the StorageClass of existing volumes cannot change from {has} to {wanted}; \
                      set spec.storage.storageClassName to {has}"
                 ),
@@ -319,36 +315,34 @@ impl Waiting {
                 } else {
                     ""
                 };
-                let message = words!(
+                let message = message!(
                     "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}; remove \
                      it from the annotation to start it again"
                 );
-                ("Fenced", WaitCategory::Fault, message)
+                ("Fenced", Fault, message)
             }
             Self::NotFenced { member, why } => (
                 "FencingRefused",
-                WaitCategory::Refused,
-                words!(
+                Refused,
+                message!(
                     "{member} is not stopped, although the annotation {FENCED_ANNOTATION} lists it: {why}"
                 ),
             ),
             Self::NewerOperator => (
                 "ManagedByNewerOperator",
-                WaitCategory::Step,
-                words!(
+                Step,
+                message!(
                     "a newer operator release rendered this cluster's pods, so this release \
                      manages the members but leaves the pod template unchanged; stop the older \
                      operator, or remove the annotation etcd.etcd.io/rendering from the \
                      StatefulSet to roll back to it"
                 ),
             ),
-            Self::Stopping => {
-                ("Stopping", WaitCategory::Step, words!("pods are stopping, volumes are kept"))
-            }
+            Self::Stopping => ("Stopping", Step, message!("pods are stopping, volumes are kept")),
             Self::ForeignMember { peer_urls } => (
                 "ForeignMember",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "a managed member has peer URLs that are duplicated or that this operator \
                      did not assign ({peer_urls:?}): remove it with `etcdctl member remove`, and \
                      the operator adds it again"
@@ -356,18 +350,18 @@ impl Waiting {
             ),
             Self::JoinRefused { endpoints, why } => (
                 "JoinRefused",
-                WaitCategory::Fault,
-                words!("cannot join the cluster at {endpoints} yet, and has not changed it: {why}"),
+                Fault,
+                message!(
+                    "cannot join the cluster at {endpoints} yet, and has not changed it: {why}"
+                ),
             ),
-            Self::Joining { cluster, others } => (
-                "Joining",
-                WaitCategory::Step,
-                words!("joining cluster {cluster:x} with the members {others}"),
-            ),
+            Self::Joining { cluster, others } => {
+                ("Joining", Step, message!("joining cluster {cluster:x} with the members {others}"))
+            }
             Self::OthersStay { others, word, votes: true, alone } => (
                 "OthersStay",
-                WaitCategory::Step,
-                words!(
+                Step,
+                message!(
                     "joined the existing cluster{}. Next: point clients at this cluster, make \
                      sure {others} will not be restarted, then remove them: {word}",
                     if *alone {
@@ -379,8 +373,8 @@ impl Waiting {
             ),
             Self::OthersStay { others, word, votes: false, .. } => (
                 "OthersStay",
-                WaitCategory::Step,
-                words!(
+                Step,
+                message!(
                     "the new member has all data, but serves requests only once the removal of \
                      {others} is approved. Make sure that member will not be restarted, remove \
                      it: {word}, then point clients at this cluster immediately"
@@ -388,8 +382,8 @@ impl Waiting {
             ),
             Self::OtherMembers { others, word } => (
                 "OtherMembers",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "the cluster has external members ({others}), which count toward quorum but \
                      are not managed by the operator. To hand the cluster over to them, set \
                      spec.size to 0. To remove them: {word}"
@@ -397,8 +391,8 @@ impl Waiting {
             ),
             Self::OthersTooFew { others, ours } => (
                 "OthersTooFew",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "spec.size is 0, which hands the cluster over to its external voters, but \
                      only {others} would replace {ours} managed members: add external voters, or \
                      remove these members as the status of the other EtcdCluster describes. To \
@@ -408,8 +402,8 @@ impl Waiting {
             ),
             Self::OtherCluster { expected, found } => (
                 "ClusterIDMismatch",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "the pods belong to etcd cluster {found}, but the status records cluster \
                      {expected}, so the operator makes no changes; restore the right volumes, or \
                      create an EtcdCluster with another name for a new cluster"
@@ -417,8 +411,8 @@ impl Waiting {
             ),
             Self::NotOurs(UnownedObject { kind, name, owner }) => (
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
-                WaitCategory::Refused,
-                words!(
+                Refused,
+                message!(
                     "a {kind} named {name} already exists and belongs to {owner}, so the \
                      operator leaves it unchanged and creates nothing; give this EtcdCluster \
                      another name"
@@ -426,18 +420,18 @@ impl Waiting {
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
                 "EarlierClusterKept",
-                WaitCategory::Fault,
-                words!("{}", earlier_volumes_message(name, namespace, earlier, others, *size)),
+                Fault,
+                message!("{}", earlier_volumes_message(name, namespace, earlier, others, *size)),
             ),
             Self::VolumesNotTaken { name, why } => (
                 "EarlierClusterKept",
-                WaitCategory::Fault,
-                words!("{name} has not adopted the volumes of the earlier cluster yet: {why}"),
+                Fault,
+                message!("{name} has not adopted the volumes of the earlier cluster yet: {why}"),
             ),
             Self::LoginRequired => (
                 "LoginRequired",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "{LOGIN_REQUIRED_MESSAGE}: the cluster serves requests but cannot be scaled, upgraded \
                      or repaired; for such a change, run `etcdctl auth disable` and enable \
                      authentication again afterwards"
@@ -445,8 +439,8 @@ impl Waiting {
             ),
             Self::KubernetesRefuses { what, why } => (
                 "KubernetesRefuses",
-                WaitCategory::Fault,
-                words!(
+                Fault,
+                message!(
                     "Kubernetes refuses to {what}: {why}; change the spec, or the policy that \
                      forbids it"
                 ),
@@ -467,9 +461,7 @@ fn parenthesized(trouble: &Option<String>) -> String {
 
 /// Describes a rollout for status messages: an upgrade, a downgrade or a spec change.
 pub(super) fn describe_rollout(change: Option<&(String, String)>) -> String {
-    let Some((from, to)) = change else {
-        return "rolling out the changed spec".to_owned();
-    };
+    let Some((from, to)) = change else { return "rolling out the changed spec".to_owned() };
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let verb = if read(to) < read(from) { "downgrading" } else { "upgrading" };
     let caution = read(to).and_then(EtcdVersion::known_issue_warning).map(str::to_owned);

@@ -30,7 +30,7 @@ pub struct ArchiverView {
     pub why: Option<String>,
     /// Whether the pod is in a terminal phase, for example after an eviction.
     pub is_over: bool,
-    /// The pod's creation time, if the agent exited with `WANTS_POD` to ask for a new pod.
+    /// The pod's creation time, if the agent exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod.
     pub outdated_since: Option<Timestamp>,
     /// Start time of the container that exited because it needs a new full backup.
     pub wants_backup: Option<Timestamp>,
@@ -41,13 +41,11 @@ pub struct ArchiverView {
 impl ArchiverView {
     pub(in crate::observe) fn from_pod(pod: &Pod) -> Self {
         let status = pod.status.clone().unwrap_or_default();
-        let mut containers = status.container_statuses.iter().flatten();
-        let own = containers.find(|it| it.name == AGENT_CONTAINER);
+        let own = status.container_statuses.iter().flatten().find(|it| it.name == AGENT_CONTAINER);
         let running = own.and_then(|it| it.state.as_ref()?.running.as_ref());
         let gone_by = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
-        let follows = gone_by.is_none() && own.is_some_and(|it| it.ready);
-        let mut conditions = status.conditions.iter().flatten();
-        let changed = conditions.find(|it| it.type_ == "ContainersReady");
+        let is_storing = gone_by.is_none() && own.is_some_and(|it| it.ready);
+        let changed = status.conditions.iter().flatten().find(|it| it.type_ == "ContainersReady");
         let changed = changed.and_then(|it| it.last_transition_time.as_ref());
         let created = pod.creation_timestamp().map(|it| it.0);
         // The previous container's exit is outdated once the running one has been ready.
@@ -55,18 +53,18 @@ impl ArchiverView {
         let was_ready = started.zip(changed).is_some_and(|(started, changed)| {
             changed.0.duration_since(started.0) >= MIN_READY_PERIOD
         });
-        let ended = own.and_then(last_termination).filter(|_| !follows && !was_ready);
+        let ended = own.and_then(last_termination).filter(|_| !is_storing && !was_ready);
         let wants_backup = ended.filter(|it| it.exit_code == i32::from(EXIT_NEEDS_BACKUP));
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
             ip: status.pod_ip.clone().filter(|_| running.is_some()),
             made_from: pod.annotations().get(POD_HASH_ANNOTATION).cloned(),
-            silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !follows),
+            silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !is_storing),
             why: ended
                 .and_then(|it| it.message.clone())
                 .or_else(|| crate::observe::views::unschedulable_message(&status))
-                .filter(|_| !follows),
+                .filter(|_| !is_storing),
             outdated_since: created
                 .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
             is_over: ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref()),
@@ -123,7 +121,7 @@ mod tests {
 
     use super::*;
 
-    fn view_with_container(container: Value) -> ArchiverView {
+    fn view(container: Value) -> ArchiverView {
         let mut status = json!({"name": "agent", "image": "", "imageID": "", "restartCount": 1});
         for (field, value) in container.as_object().expect("fields") {
             status[field] = value.clone();
@@ -148,26 +146,18 @@ mod tests {
             let (started, message) = ("2026-12-20T10:02:00Z", "a full backup is needed");
             json!({"terminated": {"exitCode": code, "startedAt": started, "message": message}})
         };
-        let again = view_with_container(
-            json!({"ready": false, "state": {"running": {}}, "lastState": ended(3)}),
-        );
+        let again = view(json!({"ready": false, "state": {"running": {}}, "lastState": ended(3)}));
         assert_eq!(again.wants_backup, at("2026-12-20T10:02:00Z"));
         assert_eq!(again.silent_since, at("2026-12-20T10:03:00Z"));
         assert_eq!(again.why.as_deref(), Some("a full backup is needed"));
-        assert_eq!(
-            view_with_container(json!({"ready": false, "state": ended(1)})).wants_backup,
-            None
-        );
-        let without_identity = view_with_container(json!({"ready": false, "state": ended(4)}));
+        assert_eq!(view(json!({"ready": false, "state": ended(1)})).wants_backup, None);
+        let without_identity = view(json!({"ready": false, "state": ended(4)}));
         assert_eq!(without_identity.outdated_since, at("2026-12-20T10:00:00Z"));
-        let follows = view_with_container(
-            json!({"ready": true, "state": {"running": {}}, "lastState": ended(3)}),
-        );
-        assert_eq!((follows.silent_since, follows.why), (None, None));
-        assert_eq!(follows.wants_backup, None);
+        let ready = view(json!({"ready": true, "state": {"running": {}}, "lastState": ended(3)}));
+        assert_eq!((ready.silent_since, ready.why), (None, None));
+        assert_eq!(ready.wants_backup, None);
         let running = json!({"running": {"startedAt": "2026-12-20T10:02:10Z"}});
-        let was_ready =
-            view_with_container(json!({"ready": false, "state": running, "lastState": ended(3)}));
+        let was_ready = view(json!({"ready": false, "state": running, "lastState": ended(3)}));
         assert_eq!((was_ready.wants_backup, was_ready.why), (None, None));
     }
 }

@@ -18,7 +18,6 @@ pub struct DrillCluster {
     /// Name of the backup that the cluster is restored from.
     pub backup: String,
     pub created: Timestamp,
-    /// Whether the cluster is being deleted.
     pub terminating: bool,
     /// Result of comparing the restored data with the backup, once available. `Ok` means passed, with an optional note
     /// on what is missing; `Err` holds the failure message.

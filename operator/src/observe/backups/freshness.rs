@@ -20,15 +20,15 @@ const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 /// Creation and completion times of a complete backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::observe) struct BackupTimes {
-    asked: Timestamp,
+    created: Timestamp,
     ended: Timestamp,
 }
 
 impl BackupTimes {
     pub(in crate::observe) fn from_backup(backup: &EtcdBackup) -> Option<Self> {
-        let asked = backup.creation_timestamp()?.0;
+        let created = backup.creation_timestamp()?.0;
         let ended = backup.status.as_ref()?.completed.as_ref()?.0;
-        Some(Self { asked, ended })
+        Some(Self { created, ended })
     }
 }
 
@@ -39,20 +39,18 @@ pub(in crate::observe) fn is_backup_fresh(
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    let Some(last) = made.last() else {
-        return false;
-    };
+    let Some(last) = made.last() else { return false };
     let since = |time: Timestamp| now.duration_since(time);
     // There have been no writes since quorum was lost.
     let silent = quorum_lost_since(observed);
     let was_last = |silent: Timestamp| silent.duration_since(last.ended) < STOP_TIMEOUT;
-    if observed.stateful_set.as_ref().is_some_and(|it| it.replicas > 0) {
+    if observed.replicas() > 0 {
         // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
         // slow too: a third would be no faster.
         let follows =
-            |before: &BackupTimes| last.asked.duration_since(before.ended) < MAX_BACKUP_AGE;
+            |before: &BackupTimes| last.created.duration_since(before.ended) < MAX_BACKUP_AGE;
         let is_second = made.iter().rev().nth(1).is_some_and(follows);
-        return since(last.asked) < MAX_BACKUP_AGE
+        return since(last.created) < MAX_BACKUP_AGE
             || is_second && since(last.ended) < MAX_BACKUP_AGE
             || silent.is_some_and(was_last);
     }
@@ -79,9 +77,9 @@ mod tests {
         Timestamp::UNIX_EPOCH + SignedDuration::from_mins(minute)
     }
 
-    fn backup(asked: i64, ended: i64) -> BackupTimes {
-        let (asked, ended) = (at(asked), at(ended));
-        BackupTimes { asked, ended }
+    fn backup(created: i64, ended: i64) -> BackupTimes {
+        let (created, ended) = (at(created), at(ended));
+        BackupTimes { created, ended }
     }
 
     fn cluster(replicas: u32, silent: Option<i64>) -> Observed {

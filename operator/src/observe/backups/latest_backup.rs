@@ -77,7 +77,6 @@ impl LatestBackups {
         }
     }
 
-    /// Sets the cache of backup pods.
     pub(crate) fn set_pod_cache(&self, pods: Store<Pod>) {
         // This is called only once.
         let _ = self.pods.set(pods);
@@ -119,13 +118,13 @@ impl LatestBackups {
     pub(in crate::observe) fn track_stall(
         &self,
         identity: &ClusterIdentity,
-        is_wanted: bool,
+        is_enabled: bool,
         pod: Option<&ArchiverView>,
     ) -> Option<Timestamp> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let stalls = &mut self.lock().stalls;
         let earlier = stalls.remove(&key).filter(|(uid, _)| *uid == identity.uid);
-        if !is_wanted || pod.is_some_and(|it| it.silent_since.is_none()) {
+        if !is_enabled || pod.is_some_and(|it| it.silent_since.is_none()) {
             return None;
         }
         let since = earlier.map(|(_, since)| since).or(pod.and_then(|it| it.silent_since))?;
@@ -168,7 +167,6 @@ impl TrackerState {
 pub struct PreUpgradeBackup {
     /// Creation time of the EtcdBackup.
     pub created: Timestamp,
-    /// Whether the backup has completed.
     pub is_complete: bool,
 }
 
@@ -205,11 +203,8 @@ pub struct LatestBackup {
 impl LatestBackup {
     /// Records the current state of an EtcdBackup. The order of calls does not matter.
     pub fn record_backup(&mut self, backup: &EtcdBackup) {
-        let (Some(status), Some(created)) =
-            (&backup.status, backup.metadata.creation_timestamp.as_ref().map(|it| it.0))
-        else {
-            return;
-        };
+        let Some(status) = &backup.status else { return };
+        let Some(created) = backup.creation_timestamp().map(|it| it.0) else { return };
         let name = backup.name_any();
         if name.starts_with(&log_backup_prefix(&backup.spec.cluster_ref.name)) {
             self.for_log.insert(created);
@@ -250,18 +245,13 @@ impl LatestBackup {
         self.failing.take_if(|(at, _)| time.is_some_and(|time| time >= *at));
     }
 
-    /// Records the deletion of an EtcdBackup.
     fn record_deletion(&mut self, backup: &EtcdBackup) {
         let name = backup.name_any();
         self.begun.take_if(|(begun, _)| *begun == name);
         self.prune_deleted_upgrades(|other| other != name);
-        let status = backup.status.as_ref();
-        let (Some(created), false) = (
-            backup.creation_timestamp().map(|it| it.0),
-            status.is_some_and(|it| it.phase.is_final()),
-        ) else {
-            return;
-        };
+        let is_final = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
+        let created = backup.creation_timestamp().filter(|_| !is_final);
+        let Some(created) = created.map(|it| it.0) else { return };
         let is_later = |than: Option<Timestamp>| than.is_none_or(|than| created >= than);
         if is_later(self.time) && is_later(self.failing.as_ref().map(|it| it.0)) {
             let why = format!(
@@ -273,10 +263,10 @@ impl LatestBackup {
     }
 
     /// Drops incomplete pre-upgrade backups that no longer exist, so that the upgrade stops waiting for them.
-    fn prune_deleted_upgrades(&mut self, is_there: impl Fn(&str) -> bool) {
+    fn prune_deleted_upgrades(&mut self, exists: impl Fn(&str) -> bool) {
         let deleted = &mut self.deleted;
         self.upgrades.retain(|name, backup| {
-            let stays = backup.is_complete || is_there(name);
+            let stays = backup.is_complete || exists(name);
             if !stays {
                 deleted.insert(name.clone());
             }
@@ -381,8 +371,8 @@ mod tests {
         let running = json!({"phase": "Running", "attempts": 1});
         let mut latest = LatestBackup::default();
         latest.record_deletion(&backup("a", "2026-12-20T06:00:00Z", running));
-        let told = latest.failing.clone().map(|it| it.1).unwrap_or_default();
-        assert!(told.contains("EtcdBackup a was deleted"), "{told}");
+        let message = latest.failing.clone().map(|it| it.1).unwrap_or_default();
+        assert!(message.contains("EtcdBackup a was deleted"), "{message}");
         let done = json!({"phase": "Completed", "completed": "2026-12-20T12:01:00Z"});
         latest.record_backup(&backup("b", "2026-12-20T12:00:00Z", done.clone()));
         assert_eq!(latest.failing, None);
@@ -407,7 +397,7 @@ mod tests {
         let silent =
             |second| Some(ArchiverView { silent_since: at(second), ..ArchiverView::default() });
         let known = LatestBackups::default();
-        for (is_wanted, pod, expected) in [
+        for (is_enabled, pod, expected) in [
             (true, silent(1), at(1)),
             (true, None, at(1)),
             (true, silent(80), at(1)),
@@ -416,22 +406,19 @@ mod tests {
             (false, None, None),
             (true, silent(300), at(300)),
         ] {
-            assert_eq!(known.track_stall(&identity, is_wanted, pod.as_ref()), expected);
+            assert_eq!(known.track_stall(&identity, is_enabled, pod.as_ref()), expected);
         }
     }
 
     #[test]
     fn the_backup_that_completed_last_is_the_latest_whenever_it_was_requested() {
-        let backup = |name: &str, requested: u8, completed: u8, revision: i64| {
+        let timed = |name: &str, requested: u8, completed: u8, revision: i64| {
             let at = |minute| format!("2026-12-20T06:{minute:02}:00Z");
-            let backup = serde_json::json!({
-                "metadata": {"name": name, "creationTimestamp": at(requested)},
-                "spec": {"clusterRef": {"name": "demo"}},
-                "status": {"phase": "Completed", "completed": at(completed), "revision": revision},
-            });
-            serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
+            let status =
+                json!({"phase": "Completed", "completed": at(completed), "revision": revision});
+            backup(name, &at(requested), status)
         };
-        let (waited, overtook) = (backup("waited", 1, 9, 68), backup("overtook", 2, 8, 54));
+        let (waited, overtook) = (timed("waited", 1, 9, 68), timed("overtook", 2, 8, 54));
         for order in [[&waited, &overtook], [&overtook, &waited]] {
             let mut latest = LatestBackup::default();
             order.into_iter().for_each(|it| latest.record_backup(it));

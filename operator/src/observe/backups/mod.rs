@@ -27,13 +27,11 @@ pub struct BackupsView {
     pub since: Option<Timestamp>,
     /// The most recent scheduled time for which a backup was started.
     pub scheduled: Option<Timestamp>,
-    /// The most recent backup.
     pub latest: Option<LatestBackup>,
     /// Name of the EtcdBackup that a pending upgrade or downgrade is waiting for.
     pub before_upgrade: Option<String>,
     /// Status of the last drill (restore test).
     pub drill: DrillStatus,
-    /// The state of the continuous backup.
     pub log: ContinuousBackupView,
 }
 
@@ -48,8 +46,8 @@ impl BackupsView {
         now: Timestamp,
     ) -> Option<Self> {
         let mut members = status.members.iter();
-        let others = members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none());
-        let is_stopped = desired.size == 0 && !others;
+        let has_external = members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none());
+        let is_stopped = desired.size == 0 && !has_external;
         let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
         let is_enabled = continuous.is_some() && !is_stopped;
         let (identity, tracker) = (&desired.identity, &stores.latest_backups);
@@ -96,13 +94,13 @@ fn pending_upgrade_backup(
     latest: Option<&LatestBackup>,
 ) -> Option<String> {
     let runs: EtcdVersion = status.version.as_ref()?.parse().ok()?;
-    let goes_back = desired.downgrade.as_ref().map(|it| it.to);
-    let wanted = goes_back.unwrap_or(desired.version);
-    let leaves = wanted.is_later_minor_than(runs) || goes_back.is_some();
+    let downgrade = desired.downgrade.as_ref().map(|it| it.to);
+    let target = downgrade.unwrap_or(desired.version);
+    let leaves = target.is_later_minor_than(runs) || downgrade.is_some();
     if !leaves {
         return None;
     }
-    missing_upgrade_backup(&desired.identity, wanted, &latest.cloned().unwrap_or_default())
+    missing_upgrade_backup(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
 /// Returns the name of the backup needed before moving to version `to`, or `None` if it is complete. A backup from an

@@ -27,7 +27,7 @@ use crate::{
         identity::{ClusterIdentity, DATA_MOUNT, DRILL_ANNOTATION, RESTORE_ANNOTATION, data_dir},
     },
     error::error_chain,
-    observe::{AgentPod, Observed, Stores},
+    observe::{AgentPod, Observed, Stores, parse_member_id},
     resources::member_config,
 };
 
@@ -78,7 +78,7 @@ pub(crate) fn first_member_data_dir(
 ) -> Option<String> {
     let (name, mut members) = (identity.member(0), observed.status.members.iter());
     let id = &members.find(|it| it.name == name)?.id;
-    let dir = data_dir(u64::from_str_radix(id, 16).ok()?);
+    let dir = data_dir(parse_member_id(id)?);
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
@@ -163,15 +163,8 @@ pub enum PreRestoreBackup {
     Done,
     /// An EtcdBackup with this name has to be created.
     Make(String),
-    /// The backup is in progress or has failed.
-    Awaited {
-        /// Name of the EtcdBackup.
-        name: String,
-        /// The EtcdBackup's `status.message`.
-        message: Option<String>,
-        /// Whether the backup has failed permanently.
-        failed: bool,
-    },
+    /// The backup is in progress or has failed permanently. `message` is from its status.
+    Awaited { name: String, message: Option<String>, failed: bool },
 }
 
 /// A parsed value of the `restore` annotation.
@@ -185,9 +178,9 @@ struct ParsedRequest<'a> {
 
 /// Parses the `restore` annotation for the etcd cluster with this ID. Returns `None` if it names another ID, as it does
 /// once the restore is done.
-fn parse_request<'a>(word: &'a str, cluster: &str) -> Option<Result<ParsedRequest<'a>, String>> {
-    let parts: Vec<&str> = word.trim().split('/').map(str::trim).collect();
-    let is_id = |text: &str| text.len() >= 8 && u64::from_str_radix(text, 16).is_ok();
+fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedRequest<'a>, String>> {
+    let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
+    let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
     let time = |text: &str| text.strip_prefix(OUTAGE_PREFIX)?.parse::<Timestamp>().ok();
     match parts.as_slice() {
         [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster => None,
@@ -203,7 +196,7 @@ fn parse_request<'a>(word: &'a str, cluster: &str) -> Option<Result<ParsedReques
             Some(Ok(ParsedRequest { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
-            "the annotation {RESTORE_ANNOTATION} has the invalid value {word:?}: to restore an \
+            "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}: to restore an \
              EtcdBackup in place, write {cluster}/NAME; for point-in-time recovery, write \
              {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
         ))),
@@ -248,7 +241,6 @@ fn base_backup_for<'a>(
 /// Resolves the restore that is requested for a cluster.
 pub struct RestoreResolver<'a> {
     pub kube: &'a Client,
-    /// The reflector caches.
     pub stores: &'a Stores,
     pub cluster: &'a EtcdCluster,
     pub desired: &'a Desired,
@@ -270,18 +262,14 @@ impl RestoreResolver<'_> {
         now: Timestamp,
     ) -> (Option<RestoreView>, Option<RestoreRequest>) {
         let Some(id) = &observed.status.cluster_id else {
-            return (
-                self.resolve_bootstrap_source()
-                    .await
-                    .map(|source| self.build_view(source, PreRestoreBackup::Done)),
-                None,
-            );
+            let source = self.resolve_bootstrap_source().await;
+            return (source.map(|it| self.build_view(it, PreRestoreBackup::Done)), None);
         };
         let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
-        let Some((value, wish)) = value.and_then(|it| Some((it, parse_request(it, id)?))) else {
+        let Some((value, parsed)) = value.and_then(|it| Some((it, parse_request(it, id)?))) else {
             return (None, None);
         };
-        let outage = wish.as_ref().ok().and_then(|it| it.outage);
+        let outage = parsed.as_ref().ok().and_then(|it| it.outage);
         let mut request =
             RestoreRequest { value: value.clone(), outage, ..RestoreRequest::default() };
         let recorded =
@@ -290,7 +278,7 @@ impl RestoreResolver<'_> {
             return (None, Some(request));
         }
         let since = recorded.and_then(|it| it.requested_at.as_ref()).map_or(now, |it| it.0);
-        let view = match self.resolve_in_place(id, wish, observed, (since, now)).await {
+        let view = match self.resolve_in_place(id, parsed, observed, (since, now)).await {
             Ok((source, first, reason)) => {
                 request.backup_reason = reason;
                 self.build_view(Ok(source), first)
@@ -369,17 +357,17 @@ impl RestoreResolver<'_> {
     async fn resolve_in_place(
         &self,
         id: &str,
-        wish: Result<ParsedRequest<'_>, String>,
+        parsed: Result<ParsedRequest<'_>, String>,
         observed: &Observed,
         (since, now): (Timestamp, Timestamp),
     ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), SourceError> {
-        let wish = wish?;
+        let parsed = parsed?;
         let source = RestoreSource {
             replaces: Some(id.to_owned()),
             backed_up: replaced_data_dir(&self.desired.identity, observed),
-            ..match wish.backup.strip_prefix(TARGET_PREFIX) {
-                Some(moment) => self.resolve_point_in_time(moment, wish.backup).await?,
-                None => self.resolve_backup(wish.backup).await?,
+            ..match parsed.backup.strip_prefix(TARGET_PREFIX) {
+                Some(target) => self.resolve_point_in_time(target, parsed.backup).await?,
+                None => self.resolve_backup(parsed.backup).await?,
             }
         };
         if has_restore_started(&self.desired.identity, observed) {
@@ -390,12 +378,9 @@ impl RestoreResolver<'_> {
         let first = self.pre_restore_backup(&source, observed, (since, now)).await;
         let is_saved = matches!(first, Ok((PreRestoreBackup::Done, _)));
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
-        if wish.anyway && may_skip_backup(is_saved, reason, &source, observed) {
-            return Ok((
-                RestoreSource { unsaved: !is_saved, ..source },
-                PreRestoreBackup::Done,
-                None,
-            ));
+        if parsed.anyway && may_skip_backup(is_saved, reason, &source, observed) {
+            let source = RestoreSource { unsaved: !is_saved, ..source };
+            return Ok((source, PreRestoreBackup::Done, None));
         }
         Ok((source, first?.0, reason))
     }
@@ -403,19 +388,18 @@ impl RestoreResolver<'_> {
     /// Resolves a point-in-time target (a revision, a time or `latest`) against this cluster's backup store.
     async fn resolve_point_in_time(
         &self,
-        moment: &str,
-        word: &str,
+        target: &str,
+        value: &str,
     ) -> Result<RestoreSource, SourceError> {
-        let (to, name) = match moment.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
+        let (to, name) = match target.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
             true => (None, LATEST_TARGET),
             false => {
-                (Some(moment.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), word)
+                (Some(target.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), value)
             }
         };
         let Some(options) = &self.cluster.spec.backup else {
-            return Err("point-in-time recovery needs a backup store: set spec.backup.store"
-                .to_owned()
-                .into());
+            let why = "point-in-time recovery needs a backup store: set spec.backup.store";
+            return Err(why.to_owned().into());
         };
         let backups = self.list_managed_backups().await?;
         let base = base_backup_for(&backups, &self.desired.identity, to);
@@ -456,9 +440,7 @@ impl RestoreResolver<'_> {
         known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
         let stamp = now.strftime("%Y%m%d%H%M%S");
         let missing = PreRestoreBackup::Make(format!("{}-{stamp}", identity.name));
-        let Some(latest) = known.last() else {
-            return Ok((missing, None));
-        };
+        let Some(latest) = known.last() else { return Ok((missing, None)) };
         let status = latest.status.clone().unwrap_or_default();
         let created = latest.creation_timestamp().map(|it| it.0);
         let made: Vec<BackupTimes> =
@@ -548,13 +530,14 @@ impl RestoreResolver<'_> {
         }
         let owners = self.cluster.metadata.owner_references.iter().flatten();
         let Some(of) = owners.map(|it| &it.name).next() else { return Ok(None) };
-        let namespace = &self.desired.identity.namespace;
-        let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), namespace);
-        let found = clusters.get_opt(of).await;
-        let found = found.map_err(|error| {
-            SourceError::from_api_error(&format!("read EtcdCluster {of}"), &error)
-        })?;
-        Ok(found.and_then(|it| it.spec.backup))
+        Ok(self.read_cluster(of).await?.and_then(|it| it.spec.backup))
+    }
+
+    async fn read_cluster(&self, name: &str) -> Result<Option<EtcdCluster>, SourceError> {
+        let clusters: Api<EtcdCluster> =
+            Api::namespaced(self.kube.clone(), &self.desired.identity.namespace);
+        let found = clusters.get_opt(name).await;
+        found.map_err(|it| SourceError::from_api_error(&format!("read EtcdCluster {name}"), &it))
     }
 
     /// Resolves an EtcdBackup whose status was dropped by a tool that copies namespaces. If its cluster is not running,
@@ -564,17 +547,10 @@ impl RestoreResolver<'_> {
         name: &str,
         spec: EtcdBackupSpec,
     ) -> Result<Option<RestoreSource>, SourceError> {
-        let (ClusterIdentity { namespace, .. }, of) =
-            (&self.desired.identity, &spec.cluster_ref.name);
-        if *of != self.desired.identity.name {
-            let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), namespace);
-            let cluster = clusters.get_opt(of).await;
-            let cluster = cluster.map_err(|error| {
-                SourceError::from_api_error(&format!("read EtcdCluster {of}"), &error)
-            })?;
-            if cluster.is_some_and(|it| it.is_bootstrapped()) {
-                return Ok(None);
-            }
+        let (namespace, of) = (&self.desired.identity.namespace, &spec.cluster_ref.name);
+        let is_other = *of != self.desired.identity.name;
+        if is_other && self.read_cluster(of).await?.is_some_and(|it| it.is_bootstrapped()) {
+            return Ok(None);
         }
         let of_cluster = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
         let store = spec.store.or(of_cluster).ok_or_else(|| {
@@ -618,14 +594,14 @@ mod tests {
 
     #[test]
     fn request_applies_only_to_the_named_cluster() {
-        let wish = |anyway| Some(Ok(ParsedRequest { backup: "b", anyway, outage: None }));
-        assert_eq!(parse_request(&format!("{ID}/b"), ID), wish(false));
-        assert_eq!(parse_request(&format!(" {ID}/b \n"), ID), wish(false));
-        assert_eq!(parse_request(&format!("{ID}/b/anyway"), ID), wish(true));
-        let moment = ParsedRequest { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
+        let parsed = |anyway| Some(Ok(ParsedRequest { backup: "b", anyway, outage: None }));
+        assert_eq!(parse_request(&format!("{ID}/b"), ID), parsed(false));
+        assert_eq!(parse_request(&format!(" {ID}/b \n"), ID), parsed(false));
+        assert_eq!(parse_request(&format!("{ID}/b/anyway"), ID), parsed(true));
+        let target = ParsedRequest { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
         assert_eq!(
             parse_request(&format!("{ID}/@2026-12-20T10:03:00Z/anyway"), ID),
-            Some(Ok(moment))
+            Some(Ok(target))
         );
         let advised = ParsedRequest {
             backup: "b",
@@ -638,8 +614,9 @@ mod tests {
         );
         assert_eq!(parse_request("48c185c1b7d63837/b", ID), None, "used up");
         for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
-            let told = parse_request(wrong, ID).expect("told").expect_err("refused");
-            assert!(told.contains(&format!("write {ID}/NAME")), "{told}");
+            let message =
+                parse_request(wrong, ID).expect("a result").expect_err("an invalid value");
+            assert!(message.contains(&format!("write {ID}/NAME")), "{message}");
         }
     }
 

@@ -15,7 +15,7 @@ pub(in crate::observe) fn may_skip_backup(
     observed: &Observed,
 ) -> bool {
     use BackupWaitReason::{MemberUnavailable, RestoreSourceUnusable, UploadFailed};
-    let runs = observed.stateful_set.as_ref().is_some_and(|it| it.replicas > 0);
+    let runs = observed.replicas() > 0;
     // Without a healthy voter no backup pod is created, and stopping the members disrupts no client.
     let serves = runs && observed.status.members.iter().any(|it| it.healthy && !it.learner);
     let do_keys_fit = is_saved || matches!(reason, Some(MemberUnavailable | UploadFailed));

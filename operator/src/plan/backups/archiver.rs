@@ -51,11 +51,11 @@ pub(in crate::plan) fn archiver_task(
         return end(unwanted);
     }
     let backups = observed.backups.as_ref().filter(|it| it.options.continuous.is_some())?;
-    let may_follow = observed.status.has_started() && !is_restoring;
+    let may_archive = observed.status.has_started() && !is_restoring;
     let made_from = backups.log.made_from.as_ref();
     match &backups.log.follower {
-        None => (may_follow && made_from.is_some()).then_some(Task::Follow { pod }),
-        Some(it) if !may_follow || it.is_over || it.gone_by.is_some() => end(it),
+        None => (may_archive && made_from.is_some()).then_some(Task::Follow { pod }),
+        Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
         Some(it) if made_from.is_some() && it.made_from.as_ref() != made_from => end(it),
         Some(it)
             if it.outdated_since.is_some_and(|it| now.duration_since(it) >= RECREATE_DELAY) =>
@@ -73,9 +73,9 @@ pub(in crate::plan) fn archiver_task(
 }
 
 /// Whether a full backup has completed since the archiver requested one.
-fn has_requested_backup(backups: &BackupsView, follower: &ArchiverView) -> bool {
+fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool {
     let made = backups.latest.as_ref().and_then(|it| it.completed);
-    follower.wants_backup.zip(made).is_some_and(|(asked, made)| made >= asked)
+    archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
 /// Returns when a running agent became unready, if it seems to wait for a backup whose request was lost with the
@@ -83,12 +83,12 @@ fn has_requested_backup(backups: &BackupsView, follower: &ArchiverView) -> bool 
 fn lost_request_time(
     observed: &Observed,
     backups: &BackupsView,
-    follower: &ArchiverView,
+    archiver: &ArchiverView,
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let since = follower.silent_since?;
-    let is_waiting = follower.ip.is_some()
-        && follower.why.is_none()
+    let since = archiver.silent_since?;
+    let is_waiting = archiver.ip.is_some()
+        && archiver.why.is_none()
         && observed.membership.is_quorum_confirmed()
         && now.duration_since(since) >= ready_timeout(backups) * 2;
     let is_answered = backups.latest.as_ref().is_some_and(|it| it.time >= Some(since));
@@ -105,22 +105,22 @@ fn ready_timeout(backups: &BackupsView) -> SignedDuration {
 fn request_full_backup(
     desired: &Desired,
     backups: &BackupsView,
-    follower: &ArchiverView,
-    asked: Timestamp,
+    archiver: &ArchiverView,
+    requested: Timestamp,
     now: Timestamp,
 ) -> Option<Task> {
     let is_held = |latest: &LatestBackup| {
         latest.begun.is_some()
-            || has_requested_backup(backups, follower)
-                && may_latest_backup_suffice(backups, latest, asked, now)
+            || has_requested_backup(backups, archiver)
+                && may_latest_backup_suffice(backups, latest, requested, now)
             || is_backing_off(backups, latest, now)
     };
     if backups.latest.as_ref().is_some_and(is_held) {
         return None;
     }
-    let stamp = asked.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
+    let stamp = requested.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
     let name = format!("{}{stamp}", log_backup_prefix(&desired.identity.name));
-    Some(Task::BackUp { name, why: BackupReason::Log(asked) })
+    Some(Task::BackUp { name, why: BackupReason::Log(requested) })
 }
 
 /// Whether the running agent may still continue from the latest backup. One that was created before the request may be too old,
@@ -128,10 +128,10 @@ fn request_full_backup(
 fn may_latest_backup_suffice(
     backups: &BackupsView,
     latest: &LatestBackup,
-    asked: Timestamp,
+    requested: Timestamp,
     now: Timestamp,
 ) -> bool {
-    latest.time >= Some(asked)
+    latest.time >= Some(requested)
         || latest.completed.is_some_and(|it| now.duration_since(it) < ready_timeout(backups))
 }
 

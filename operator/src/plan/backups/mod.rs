@@ -81,8 +81,8 @@ fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Op
 
 fn pre_upgrade_backup(backups: &BackupsView) -> Option<Task> {
     let latest = backups.latest.as_ref();
-    let is_there = |name: &&String| latest.is_some_and(|it| it.upgrades.contains_key(*name));
-    let name = backups.before_upgrade.as_ref().filter(|name| !is_there(name))?;
+    let exists = |name: &&String| latest.is_some_and(|it| it.upgrades.contains_key(*name));
+    let name = backups.before_upgrade.as_ref().filter(|name| !exists(name))?;
     Some(Task::BackUp { name: name.clone(), why: BackupReason::Upgrade })
 }
 
@@ -94,21 +94,20 @@ fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) ->
 /// Returns the next drill task. A drill uses this cluster's image, so it waits until that image runs here: a pull
 /// failure would otherwise be blamed on the backup.
 fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
-    let (cluster, there) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
+    let (cluster, drill) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
     let end = || {
-        let there = there.filter(|it| !it.terminating)?;
-        Some(Task::EndDrill { cluster: cluster(), uid: there.uid.clone() })
+        let drill = drill.filter(|it| !it.terminating)?;
+        Some(Task::EndDrill { cluster: cluster(), uid: drill.uid.clone() })
     };
     let Some(backups) = &observed.backups else {
         // Backups are disabled, or the cluster is stopped.
         return end();
     };
-    let mut pods = observed.pods.values();
-    let runs_it = pods.all(|pod| pod.image.as_ref() == Some(&desired.image));
-    let may_go_on =
+    let runs_it = observed.pods.values().all(|pod| pod.image.as_ref() == Some(&desired.image));
+    let allows_drill =
         |it: &Waiting| it.is_spec_rejected() || runs_it && it.awaits_maintenance_window();
-    let is_settled = plan.action.is_none() && plan.waiting.as_ref().is_none_or(may_go_on);
-    match plan_drill(backups, there, now) {
+    let is_settled = plan.action.is_none() && plan.waiting.as_ref().is_none_or(allows_drill);
+    match plan_drill(backups, drill, now) {
         (DrillStep::Wait, status) => (status != backups.drill).then_some(Task::RecordDrill(status)),
         (DrillStep::CleanUp, _) => end(),
         (DrillStep::Begin { backup }, status) => {
@@ -123,7 +122,7 @@ fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestam
 /// Compares a drill cluster with its backup once it serves. The result goes into its status.
 fn compare_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
-    let is_told = observed.status.backup.is_some();
-    let backup = observed.proves.as_ref().filter(|_| serves && !is_told)?;
+    let is_reported = observed.status.backup.is_some();
+    let backup = observed.proves.as_ref().filter(|_| serves && !is_reported)?;
     Some(Task::CompareWithBackup(backup.clone()))
 }

@@ -19,16 +19,14 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
         return Some(wait(why));
     }
     let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
-    Some(Plan {
-        restoring: Some(step),
-        ..wait("the PVCs are being adopted one at a time".to_owned())
-    })
+    let waiting = wait("the PVCs are being adopted one at a time".to_owned());
+    Some(Plan { restoring: Some(step), ..waiting })
 }
 
 fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     let identity = &desired.identity;
-    let is_going = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
-    if let Some((ordinal, _)) = is_going {
+    let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
+    if let Some((ordinal, _)) = doomed {
         let claim = identity.pvc_name(*ordinal);
         return Some(format!(
             "{claim} is about to be deleted with the cluster that it was created for"
@@ -71,7 +69,7 @@ fn check_version_compatible(desired: &Desired, observed: &Observed) -> Option<St
     let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
     let latest = versions.iter().copied().max()?;
     let running = RunningVersions { latest, earliest: versions.into_iter().min()? };
-    let wanted = desired.version;
-    let is_refused = running.is_minor_downgrade(wanted) || running.check_change_to(wanted).is_err();
+    let target = desired.version;
+    let is_refused = running.is_minor_downgrade(target) || running.check_change_to(target).is_err();
     is_refused.then(|| format!("the earlier cluster's members ran etcd {latest}: set spec.version to that version first"))
 }

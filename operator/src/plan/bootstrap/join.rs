@@ -108,7 +108,7 @@ fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) 
         );
     }
     let JoinTargetMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
-        Some(Ok(says)) => says,
+        Some(Ok(details)) => details,
         Some(Err(why)) => {
             return Some(format!(
                 "it does not answer the operator: {why}; if it is permanently gone, run {leave}"
@@ -141,8 +141,8 @@ fn version_problem(desired: &Desired, version: &str) -> Option<String> {
              it to {least} first"
         ));
     }
-    let wanted = desired.version;
-    let differs = runs.is_later_minor_than(wanted) || wanted.is_later_minor_than(runs);
+    let target = desired.version;
+    let differs = runs.is_later_minor_than(target) || target.is_later_minor_than(runs);
     differs.then(|| {
         format!(
             "it runs etcd {runs}: set spec.version to a release of {}.{}",
@@ -162,15 +162,15 @@ fn is_loopback_url(url: &str) -> bool {
 /// Checks that the new members' quota and volumes can hold the database. Otherwise a `NOSPACE` alarm would block writes
 /// in the whole cluster.
 fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
-    let says = || host.says.values().flatten();
-    let is_said = desired.options.quota_backend_bytes.is_some();
-    if !is_said && says().any(|it| it.quota.is_none()) {
+    let details = || host.says.values().flatten();
+    let is_explicit = desired.options.quota_backend_bytes.is_some();
+    if !is_explicit && details().any(|it| it.quota.is_none()) {
         let why = "its members do not report their backend quota: set spec.options.quotaBackendBytes \
              to the value that they use";
         return Some(why.to_owned());
     }
-    let quota = says().filter_map(|it| it.quota).max().unwrap_or_default();
-    let size = says().map(|it| it.report.db_size).max().unwrap_or_default();
+    let quota = details().filter_map(|it| it.quota).max().unwrap_or_default();
+    let size = details().map(|it| it.report.db_size).max().unwrap_or_default();
     let (needed, ours) = (quota.max(size), desired.options.quota_bytes());
     if ours < needed {
         return Some(format!(

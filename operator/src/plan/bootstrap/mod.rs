@@ -28,10 +28,8 @@ pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
 }
 
 fn has_existing_cluster_config(observed: &Observed) -> bool {
-    observed
-        .config
-        .as_ref()
-        .is_some_and(|files| files.values().any(|file| member_config::joins_existing(file)))
+    let mut files = observed.config.iter().flat_map(BTreeMap::values);
+    files.any(|file| member_config::joins_existing(file))
 }
 
 /// Returns the backup that was restored to the volume of member 0, until that member's first start is complete.
@@ -103,11 +101,9 @@ fn unseeded_member_count(desired: &Desired, observed: &Observed) -> Option<u32> 
     let files = observed.config.iter().flat_map(BTreeMap::keys);
     let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
     let configured = u32::try_from(files.count()).unwrap_or(MAX_CLUSTER_SIZE);
-    let running = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    [configured, running]
-        .into_iter()
-        .find(|count| *count > 0)
-        .map(|count| count.min(MAX_CLUSTER_SIZE))
+    let running = observed.replicas();
+    let count = if configured > 0 { configured } else { running };
+    (count > 0).then_some(count.min(MAX_CLUSTER_SIZE))
 }
 
 /// Makes the kubelet replace the configuration file with which a single member bootstrapped without a seed pod. With
@@ -131,9 +127,8 @@ pub(super) fn refresh_bootstrap_config(
     let is_first_pod = report.term <= 2 || pod.restarts > 0;
     let file = observed.config.as_ref()?.get(&member_config::file_name(identity, 0))?;
     let is_due = is_recent && is_first_pod && !pod.refreshed && !pod.terminating;
-    (is_unseeded
-        && is_due
-        && member_config::joins_existing(file)
-        && !member_config::forces_new_cluster(file))
-    .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
+    let is_joining =
+        member_config::joins_existing(file) && !member_config::forces_new_cluster(file);
+    (is_unseeded && is_due && is_joining)
+        .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
 }

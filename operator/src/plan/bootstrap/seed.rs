@@ -39,36 +39,15 @@ const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SeedStep {
     /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
-    Create {
-        /// The cluster being bootstrapped.
-        cluster: InitialCluster,
-        /// The ordinals that have no seed pod.
-        ordinals: Vec<u32>,
-    },
+    Create { cluster: InitialCluster, ordinals: Vec<u32> },
     /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
-    Resync {
-        /// The ordinal of the seed pod.
-        ordinal: u32,
-    },
+    Resync { ordinal: u32 },
     /// Seed again with fewer members. The others join later, as learners.
-    Limit {
-        /// The new number of initial members.
-        members: u32,
-    },
-    /// Record the cluster ID and the initial members in the status.
-    Record {
-        /// The cluster being bootstrapped.
-        cluster: InitialCluster,
-        /// UIDs of the PVCs, by ordinal.
-        volumes: BTreeMap<u32, String>,
-    },
-    /// Delete seed pods.
-    Delete {
-        /// The UIDs of the seed pods, by ordinal.
-        pods: BTreeMap<u32, String>,
-        /// The deletion mode.
-        how: SeedDeletion,
-    },
+    Limit { members: u32 },
+    /// Record the cluster ID and the initial members in the status. `volumes` holds PVC UIDs by ordinal.
+    Record { cluster: InitialCluster, volumes: BTreeMap<u32, String> },
+    /// Delete seed pods. `pods` holds their UIDs by ordinal.
+    Delete { pods: BTreeMap<u32, String>, how: SeedDeletion },
 }
 
 /// The mode in which seed pods are deleted.
@@ -167,14 +146,14 @@ impl SeedPlanner<'_> {
     /// to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
-        let mut others = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
-        let is_starting = others.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
-        let patience = if is_starting { SCHEDULED_SEED_TIMEOUT } else { BLOCKED_SEED_TIMEOUT };
+        let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
+        let is_starting = unseeded.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
+        let timeout = if is_starting { SCHEDULED_SEED_TIMEOUT } else { BLOCKED_SEED_TIMEOUT };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum(usize::try_from(self.desired.size).ok()?);
         let members = u32::try_from(seeded.len()).ok()?;
         let can_be_recorded = self.claim(0).is_some();
-        (is_majority && can_be_recorded && self.now.duration_since(latest) >= patience)
+        (is_majority && can_be_recorded && self.now.duration_since(latest) >= timeout)
             .then_some(SeedStep::Limit { members })
     }
 

@@ -46,7 +46,7 @@ impl fmt::Display for DataLoss {
             Self::VolumeUnreachable => {
                 f.write_str("its volume is bound to a node that no longer exists")
             }
-            Self::Said(words) => words.fmt(f),
+            Self::Said(cause) => cause.fmt(f),
             Self::Corrupt => f.write_str("its data differs from that of the other members"),
             Self::NewerFormat => {
                 f.write_str("its data is from a later etcd release than the cluster runs")
@@ -61,8 +61,8 @@ impl DataLoss {
     /// Whether this evidence proves that the member once had data, even if it never published its URLs. A learner that
     /// loses acknowledged entries can never start again under its ID.
     pub(in crate::plan) fn implies_earlier_data(self) -> bool {
-        let words = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
-        matches!(self, Self::Said(said) if words.contains(&said))
+        let causes = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
+        matches!(self, Self::Said(cause) if causes.contains(&cause))
     }
 }
 
@@ -82,11 +82,8 @@ pub(in crate::plan) fn detect_data_loss(
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
         // An initial member has a seeded volume before it has ever responded.
         let never_answered = before.is_some_and(|it| it.volume.is_some() && it.version.is_none());
-        let since = since.or(observed
-            .pods
-            .get(&ordinal)
-            .filter(|_| never_answered)
-            .and_then(|it| it.created));
+        let pod = observed.pods.get(&ordinal).filter(|_| never_answered);
+        let since = since.or(pod.and_then(|it| it.created));
         since.is_some_and(|since| now.duration_since(since) >= at_least)
     };
     let held = observed.pods.get(&ordinal).is_some_and(holds_its_volume);
@@ -114,16 +111,14 @@ pub(in crate::plan) fn detect_data_loss(
         ExitCause::LeftBehind => {
             runs_cluster_release(observed, pod).then_some(DataLoss::NewerFormat)
         }
-        words => words.tell_of_a_loss().then_some(DataLoss::Said(words)),
+        cause => cause.tell_of_a_loss().then_some(DataLoss::Said(cause)),
     }
 }
 
 /// Whether the cluster has quorum and no member runs a later minor release than this pod. If etcd in the pod then
 /// reports being too old, the cause must be its own data.
 fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
-    let Some(own) = pod.image.as_deref().and_then(version_from_image) else {
-        return false;
-    };
+    let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberReport| {
         it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))
     };
@@ -149,8 +144,8 @@ pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
 
 /// Whether the kubelet reports `CrashLoopBackOff` for the pod.
 pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
-    let trouble = pod.trouble.as_ref();
-    trouble.is_some_and(|trouble| trouble.starts_with("CrashLoopBackOff"))
+    let problem = pod.trouble.as_ref();
+    problem.is_some_and(|problem| problem.starts_with("CrashLoopBackOff"))
 }
 
 /// Whether the pod's volume is pinned to a node that no longer exists.
@@ -159,9 +154,7 @@ pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
 /// node is gone if volume affinity rules out every node. An unreachable node is counted under its taint instead. The
 /// wording changed in Kubernetes 1.33.
 fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
-    let Some(text) = pod.trouble.as_deref() else {
-        return false;
-    };
+    let Some(text) = pod.trouble.as_deref() else { return false };
     match claim.map(|claim| claim.home) {
         Some(VolumeReachability::Gone) => return true,
         Some(VolumeReachability::There) => return false,

@@ -21,9 +21,7 @@ use crate::{
 
 /// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
 pub(in crate::plan) fn evacuate(cluster: &Cluster<'_>) -> RuleOutcome {
-    let Some((ordinal, member)) = next_to_replace(cluster) else {
-        return RuleOutcome::Settled;
-    };
+    let Some((ordinal, member)) = next_to_replace(cluster) else { return RuleOutcome::Settled };
     // Let a joining learner finish first.
     if cluster.has_learners() {
         return RuleOutcome::Settled;
@@ -61,12 +59,12 @@ pub(in crate::plan) fn is_evacuating(cluster: &Cluster<'_>) -> bool {
 /// Whether a learner beyond the desired size is needed to replace a member on a deleted PVC. An unresponsive voter may
 /// be such a member too.
 pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
-    let wanted = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
+    let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let stays = |(ordinal, member): &(u32, &Member)| {
         serves_from_deleted_claim(cluster, *ordinal, member) == Some(false)
     };
     let may_go = cluster.voters().filter(|voter| !stays(voter)).count();
-    is_evacuating(cluster) && cluster.members.len() <= wanted.saturating_add(may_go)
+    is_evacuating(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
 /// Returns the desired state to reach before scaling to 0, if stopping would lose data on a deleted PVC. Its size is
@@ -131,9 +129,7 @@ pub(in crate::plan) fn guard_deleted_claim(
     observed: &Observed,
     action: Action,
 ) -> Result<Action, Waiting> {
-    let Action::RestartPod { ordinal, uid, why } = &action else {
-        return Ok(action);
-    };
+    let Action::RestartPod { ordinal, uid, why } = &action else { return Ok(action) };
     if *why == RestartReason::VolumeGone || !loses_data_with_pod(desired, observed, *ordinal) {
         return Ok(action);
     }

@@ -40,9 +40,9 @@ pub(in crate::plan) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
 /// waits until the managed voters are healthy and, if all external members leave, at the desired size.
 pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
-    let dismissed = cluster.others.iter().filter(|it| named.contains(&it.id));
+    let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
     let next =
-        dismissed.min_by_key(|it| (cluster.gate.is_healthy(it.id), Some(it.id) == leader, it.id));
+        approved.min_by_key(|it| (cluster.gate.is_healthy(it.id), Some(it.id) == leader, it.id));
     let Some(member) = next.filter(|_| cluster.desired.size > 0) else {
         return RuleOutcome::Settled;
     };
@@ -51,19 +51,15 @@ pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcom
         return RuleOutcome::Settled;
     }
     let mut ours = cluster.voters();
-    if let Some((_, sick)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
+    if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let why =
-            format!("{}; {name} is removed once it is healthy", cluster.unhealthy_reason(sick.id));
-        return RuleOutcome::Wait(Waiting::VoterUnhealthy {
-            member: cluster.member_name(sick.id),
-            why,
-        });
+            format!("{}; {name} is removed once it is healthy", cluster.unhealthy_reason(voter.id));
+        let member = cluster.member_name(voter.id);
+        return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-        return RuleOutcome::Wait(Waiting::QuorumAtRisk {
-            step: format!("remove {name}"),
-            refusal,
-        });
+        let step = format!("remove {name}");
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     if Some(member.id) == leader
         && let Some((to, id)) = steps::next_leader(cluster, member.id)
@@ -78,8 +74,8 @@ pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcom
 /// managed ones.
 pub(in crate::plan) fn wait_if_too_few(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
-    let is_so = cluster.desired.size == 0 && others < ours;
-    is_so.then_some(Waiting::OthersTooFew { others, ours })
+    let is_too_few = cluster.desired.size == 0 && others < ours;
+    is_too_few.then_some(Waiting::OthersTooFew { others, ours })
 }
 
 /// Whether the external members were bootstrapped again, for example without their volumes. The cluster ID does not
@@ -97,11 +93,11 @@ pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[M
 /// Returns the condition that a version change waits for while external members run another minor release. Members on
 /// the later release would keep those on the earlier one from restarting.
 pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
-    let wanted = cluster.desired.version;
+    let target = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
     let mut versions = reports.filter_map(|it| it.version.parse().ok());
     let differs =
-        versions.any(|it| wanted.is_later_minor_than(it) || it.is_later_minor_than(wanted));
+        versions.any(|it| target.is_later_minor_than(it) || it.is_later_minor_than(target));
     differs.then(|| {
         format!("the external members ({}) have been removed", external_member_names(cluster))
     })
@@ -137,11 +133,11 @@ pub(in crate::plan) fn partition_advice(
 ) -> Option<Advice> {
     let (names, approval) =
         voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
-    let word = approval.kubectl_command(identity);
+    let command = approval.kubectl_command(identity);
     let message = format!(
         "the external members ({names}) may be serving without this operator's members: restore \
          the network connection between them. Only if they will never start again, confirm that \
-         first: {word}"
+         first: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

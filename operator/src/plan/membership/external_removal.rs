@@ -42,8 +42,8 @@ pub(in crate::plan) fn offered_removal(
 /// Returns advice on how to remove an unresponsive external member.
 pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     let member = cluster.others.iter().find(|it| it.id == id)?;
-    let word = removal_command(cluster, &[member]);
-    Some(format!("it is an external member; if it is permanently gone, remove it: {word}"))
+    let command = removal_command(cluster, &[member]);
+    Some(format!("it is an external member; if it is permanently gone, remove it: {command}"))
 }
 
 /// Returns the names of the external voters in the status and the annotation that removes them, unless it already names

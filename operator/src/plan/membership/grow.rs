@@ -76,11 +76,9 @@ fn try_promote(
     if behind > MAX_LAG_ENTRIES {
         return RuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
     }
-    if let Some(trouble) = unreachable_reason(cluster, ordinal, member.id, now) {
-        return RuleOutcome::Wait(Waiting::LearnerStarting {
-            member: name,
-            trouble: Some(trouble),
-        });
+    let trouble = unreachable_reason(cluster, ordinal, member.id, now);
+    if trouble.is_some() {
+        return RuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
     }
     if external_members::would_lose_own_quorum(cluster) {
         return RuleOutcome::Settled;
@@ -112,11 +110,8 @@ fn unreachable_reason(
     }
     let external_leader = cluster.others.iter().find(|it| Some(it.id) == cluster.observed.leader());
     if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
-        return Some(format!(
-            "the leader is {}; {}",
-            cluster.member_name(leader.id),
-            join::NEEDS_METRICS_MESSAGE
-        ));
+        let name = cluster.member_name(leader.id);
+        return Some(format!("the leader is {name}; {}", join::NEEDS_METRICS_MESSAGE));
     }
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
     let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);
@@ -148,13 +143,13 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
     let pod = cluster.observed.pods.get(&ordinal);
     let pod = pod.filter(|pod| !pod.running);
     let exit = pod.and_then(|pod| pod.last_exit.as_ref());
-    let says_so = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
+    let was_removed = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
     // The previous member's pod exits with the same message, correctly.
     let created = pod.and_then(|pod| pod.created);
     let is_its_own = learner_since(cluster, member.id)
         .zip(created)
         .is_some_and(|(since, created)| since.duration_since(created) < TIMESTAMP_RESOLUTION);
-    !member.has_started() && says_so && is_its_own
+    !member.has_started() && was_removed && is_its_own
 }
 
 /// Promotes a running learner that does not serve clients yet, if the other voters keep quorum without it. The leader
@@ -165,10 +160,8 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
 /// a hundred entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
 fn promote_unresponsive(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> RuleOutcome {
     let is_alone = cluster.others.is_empty();
-    if is_alone
-        && cluster.is_running(ordinal)
-        && cluster.gate.check_unresponsive_promotion().is_ok()
-    {
+    let keeps_quorum = cluster.gate.check_unresponsive_promotion().is_ok();
+    if is_alone && cluster.is_running(ordinal) && keeps_quorum {
         return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
     RuleOutcome::Wait(Waiting::LearnerStarting {
@@ -181,8 +174,8 @@ fn promote_unresponsive(cluster: &Cluster<'_>, ordinal: u32, member: &Member) ->
 /// start together wait for each other's names.
 fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
-    let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
-    let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < wanted;
+    let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
+    let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < size;
     let first_joined = learners
         .iter()
         .all(|(ordinal, learner)| learner.has_started() || cluster.is_running(*ordinal));
@@ -194,10 +187,7 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     {
         return None;
     }
-    match steps::add_learner(cluster) {
-        RuleOutcome::Act(action) => Some(action),
-        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
-    }
+    steps::add_learner(cluster).into_action()
 }
 
 /// Returns the number of learners that every voter's version allows, assuming 1 for an unknown version. A downgrade
@@ -214,13 +204,10 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
         let version: EtcdVersion = report.version.parse().ok()?;
         Some(version.learner_limit())
     };
-    let voters = cluster.voters();
-    voters
-        .map(|(_, member)| of_voter(member).unwrap_or(1))
-        .min()
-        .unwrap_or(1)
-        .min(back_to.unwrap_or(desired.version).learner_limit())
-        .min(desired.defaults.max_learners())
+    let limit =
+        cluster.voters().map(|(_, member)| of_voter(member).unwrap_or(1)).min().unwrap_or(1);
+    let limit = limit.min(back_to.unwrap_or(desired.version).learner_limit());
+    limit.min(desired.defaults.max_learners())
 }
 
 /// Adds the next missing member if no other membership change is in progress.

@@ -23,21 +23,18 @@ pub(in crate::plan) fn update_next_url(cluster: &Cluster<'_>) -> RuleOutcome {
     let Some((ordinal, member)) = next.filter(|_| cluster.learners().next().is_none()) else {
         return RuleOutcome::Settled;
     };
-    let has_begun = members_with_outdated_url(cluster).count() < cluster.members.len();
+    let has_started = members_with_outdated_url(cluster).count() < cluster.members.len();
     let listens = |ordinal: &u32| {
         let pod = observed.pods.get(ordinal);
         pod.is_some_and(|pod| pod.is_active() && pod.peers == PeerListeners::Both)
     };
     let all_listen = cluster.members.iter().all(|(ordinal, _)| listens(ordinal));
-    let may_begin = all_listen && cluster.gate.unhealthy_voters().next().is_none();
-    if !has_begun && !may_begin {
+    let may_start = all_listen && cluster.gate.unhealthy_voters().next().is_none();
+    if !has_started && !may_start {
         return RuleOutcome::Settled;
     }
-    RuleOutcome::Act(Action::UpdatePeerUrl {
-        ordinal,
-        id: member.id,
-        secure: desired.tls.is_some(),
-    })
+    let secure = desired.tls.is_some();
+    RuleOutcome::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure })
 }
 
 /// Reports a rollout in progress while peer URLs still differ from the spec. Between the two rounds of restarts, all
@@ -66,7 +63,6 @@ fn members_with_outdated_url<'a>(
     let secure = cluster.desired.tls.is_some();
     let members = cluster.members.iter().map(|(ordinal, it)| (*ordinal, *it));
     members.filter(move |(_, member)| {
-        let mut urls = member.peer_urls.iter();
-        urls.any(|url| url.starts_with("https://") != secure)
+        member.peer_urls.iter().any(|url| url.starts_with("https://") != secure)
     })
 }

@@ -27,18 +27,18 @@ pub(in crate::plan) fn remove_member_with_lost_data(
 ) -> RuleOutcome {
     let answers = |id| cluster.observed.report_of(id).is_some();
     let lost = cluster.members.iter().filter_map(|(ordinal, member)| {
-        let damage = data_loss::detect_data_loss(cluster.observed, *ordinal, member.id, now)?;
+        let loss = data_loss::detect_data_loss(cluster.observed, *ordinal, member.id, now)?;
         let had_data = member.has_started()
             || cluster.is_seeded(member)
             || (!member.learner && answers(member.id))
-            || damage.implies_earlier_data();
-        had_data.then_some((*ordinal, *member, damage))
+            || loss.implies_earlier_data();
+        had_data.then_some((*ordinal, *member, loss))
     });
     let mut waiting = None;
-    for (ordinal, member, damage) in lost {
+    for (ordinal, member, loss) in lost {
         if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
             let name = cluster.desired.identity.member(ordinal);
-            let step = format!("replace {name} ({damage})");
+            let step = format!("replace {name} ({loss})");
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
         }
@@ -47,11 +47,8 @@ pub(in crate::plan) fn remove_member_with_lost_data(
         {
             return RuleOutcome::Act(handover);
         }
-        return RuleOutcome::Act(Action::RemoveMember {
-            ordinal,
-            id: member.id,
-            why: RemovalReason::DataLost(damage),
-        });
+        let why = RemovalReason::DataLost(loss);
+        return RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
     }
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }

@@ -38,17 +38,12 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
     };
     let name = cluster.desired.identity.member(ordinal);
     if let Err(refusal) = cluster.gate.check_removal(victim.id) {
-        return RuleOutcome::Wait(Waiting::QuorumAtRisk {
-            step: format!("remove {name}"),
-            refusal,
-        });
+        let step = format!("remove {name}");
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     if cluster.observed.leader() != Some(victim.id) {
-        return RuleOutcome::Act(Action::RemoveMember {
-            ordinal,
-            id: victim.id,
-            why: RemovalReason::ScaleDown,
-        });
+        let why = RemovalReason::ScaleDown;
+        return RuleOutcome::Act(Action::RemoveMember { ordinal, id: victim.id, why });
     }
     match steps::transfer_leadership(cluster, ordinal, victim.id) {
         Some(handover) => RuleOutcome::Act(handover),
@@ -65,7 +60,6 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
 /// healthy one would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
-///
 /// Returns a reason to wait while the unreachable member may only be rebooting.
 fn choose_member_to_remove<'a>(
     desired: &Desired,
@@ -80,9 +74,7 @@ fn choose_member_to_remove<'a>(
     let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
     let highest = cluster.voters().last();
     let too_many = silent.iter().rev().find(|it| it.0 >= desired.size);
-    let Some(silent) = too_many.or(silent.last()).copied() else {
-        return Ok(highest);
-    };
+    let Some(silent) = too_many.or(silent.last()).copied() else { return Ok(highest) };
     let costs_much = would_lose_fault_tolerance(cluster) || would_lose_needed_copy(cluster);
     if too_many.is_some() || !costs_much {
         return Ok(if too_many.is_some() { Some(silent) } else { highest });
@@ -111,8 +103,8 @@ fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
 /// Whether removing a healthy member would leave fewer healthy copies of the data than the desired size. An unreachable
 /// member may have lost its copy.
 fn would_lose_needed_copy(cluster: &Cluster<'_>) -> bool {
-    let wanted = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
-    cluster.gate.healthy_count() <= wanted
+    let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
+    cluster.gate.healthy_count() <= size
 }
 
 /// A PVC that is at most this much older than a pod was created for that pod. The StatefulSet controller creates it

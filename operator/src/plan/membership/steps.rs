@@ -12,12 +12,8 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
         return RuleOutcome::Wait(waiting);
     }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
-    let leftover = |what| {
-        RuleOutcome::Wait(Waiting::Leftovers {
-            member: cluster.desired.identity.member(ordinal),
-            what,
-        })
-    };
+    let member = cluster.desired.identity.member(ordinal);
+    let leftover = |what| RuleOutcome::Wait(Waiting::Leftovers { member, what });
     let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
     if cluster.observed.pods.contains_key(&ordinal) && is_above {
         return leftover("pod");
@@ -79,8 +75,8 @@ fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
         |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
     let mut voters = cluster.external_voters().map(|it| it.id);
     let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
-    let (why, way_out) =
+    let (why, advice) =
         (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
-    let why = format!("{why}; etcd rejects new members until it is back; {way_out}");
+    let why = format!("{why}; etcd rejects new members until it is back; {advice}");
     Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

@@ -34,8 +34,7 @@ pub(in crate::plan) fn restart_without_quorum(
 }
 
 fn blocking_pod_action(observed: &Observed, members: &BTreeSet<u32>) -> Option<Action> {
-    let mut from_above = members.iter().rev();
-    let without_pod = from_above.find(|ordinal| !observed.pods.contains_key(ordinal))?;
+    let without_pod = members.iter().rev().find(|ordinal| !observed.pods.contains_key(ordinal))?;
     let mut below = observed.pods.range(..without_pod);
     let (ordinal, _) = below.find(|(ordinal, pod)| {
         let claim = observed.claims.get(ordinal);

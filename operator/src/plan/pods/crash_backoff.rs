@@ -72,9 +72,7 @@ pub(in crate::plan) fn needs_resync(
 /// Whether a container that ran normally was killed and is in back-off. The kubelet reports `CrashLoopBackOff` 10 s or
 /// more late, so this also infers it from the delay: a restart without back-off takes a second.
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
-    let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else {
-        return false;
-    };
+    let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
     let waits = match &pod.trouble {
         Some(_) => data_loss::is_crash_looping(pod),
         None => {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::restart;
 use crate::{
     etcd::{Member, exit_cause::ExitCause},
-    observe::{Observed, PodView},
+    observe::{Observed, PodView, parse_member_id},
     plan::{
         Action, Cluster, RestartReason, Waiting,
         membership::{data_loss, steps},
@@ -40,11 +40,11 @@ pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,
     live: &str,
-    wanted: String,
+    updated: String,
 ) -> String {
     let id = member_config::member_id(live).unwrap_or_default();
     let stays = member_config::is_fenced(live) && is_fence_requested(desired, ordinal, id);
-    if stays { member_config::with_fence(&wanted) } else { wanted }
+    if stays { member_config::with_fence(&updated) } else { updated }
 }
 
 /// Restarts the next member whose configuration file is fenced, moving leadership away first.
@@ -159,5 +159,5 @@ fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
 fn parse_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
     let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
-    (ordinal, id.map(|id| u64::from_str_radix(id, 16).unwrap_or_default()))
+    (ordinal, id.map(|id| parse_member_id(id).unwrap_or_default()))
 }

@@ -33,9 +33,9 @@ pub(in crate::plan) fn restart_isolated_voter(
     cluster: &Cluster<'_>,
     now: Timestamp,
 ) -> Option<Action> {
-    let (mut voters, patience) = (cluster.voters(), isolation_timeout(cluster.desired));
+    let (mut voters, timeout) = (cluster.voters(), isolation_timeout(cluster.desired));
     let (ordinal, _) =
-        voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, patience))?;
+        voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, timeout))?;
     restart::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
@@ -49,7 +49,7 @@ pub(in crate::plan) fn restart_without_quorum(
     if desired.size == 0 || approval::is_forced_start_configured(observed) {
         return None;
     }
-    let patience = isolation_timeout(desired);
+    let timeout = isolation_timeout(desired);
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let answering = observed.responding_voters();
     let enough = answering.len() >= quorum(voters.count()).max(2);
@@ -57,25 +57,20 @@ pub(in crate::plan) fn restart_without_quorum(
     let settled = observed.pods.values().all(|pod| {
         let times = [pod.created, pod.started].into_iter().flatten();
         let youngest = times.max().map(|time| now.duration_since(time));
-        !pod.terminating && youngest.is_some_and(|age| age >= patience)
+        !pod.terminating && youngest.is_some_and(|age| age >= timeout)
     });
     if !(enough && leaderless && settled) {
         return None;
     }
     let mut ordinals = observed.pods.keys().rev();
-    let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, patience))?;
+    let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, timeout))?;
     restart::restart_pod_action(observed, *ordinal, RestartReason::Stranded)
 }
 
-fn is_isolated(
-    observed: &Observed,
-    ordinal: u32,
-    now: Timestamp,
-    patience: SignedDuration,
-) -> bool {
+fn is_isolated(observed: &Observed, ordinal: u32, now: Timestamp, timeout: SignedDuration) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
     let since = pod.and_then(|pod| pod.withdrawn);
     let answer = observed.report_by_ordinal(ordinal);
     let alone = answer.is_some_and(|it| it.leader.is_none() && !it.learner);
-    alone && since.is_some_and(|since| now.duration_since(since) >= patience)
+    alone && since.is_some_and(|since| now.duration_since(since) >= timeout)
 }

@@ -45,17 +45,16 @@ pub(in crate::plan) fn wait_for_window(
     let WindowState::Closed(opens) = effective_window_state(desired, observed, now) else {
         return None;
     };
-    let word = desired.approved_at.as_ref();
-    let unread = word.filter(|word| parse_approval_time(word).is_none()).cloned();
+    let unread = desired.approved_at.clone().filter(|it| parse_approval_time(it).is_none());
     let (name, namespace) = (&desired.identity.name, &desired.identity.namespace);
-    let word = format!(
+    let command = format!(
         "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {MAINTENANCE_ANNOTATION}=$(date -u +%FT%TZ)`"
     );
     // Differences that come from a new operator release are not a spec edit.
     let mut pods = observed.pods.values();
     let is_edited =
         pods.any(|pod| template::is_outdated(desired, pod) && pod.rendering == RENDERING_VERSION);
-    Some(Waiting::OutsideWindow { what, opens, word, unread, is_edited })
+    Some(Waiting::OutsideWindow { what, opens, word: command, unread, is_edited })
 }
 
 fn is_approved(desired: &Desired, now: Timestamp) -> bool {
@@ -64,13 +63,13 @@ fn is_approved(desired: &Desired, now: Timestamp) -> bool {
 }
 
 /// Parses the approval annotation: a timestamp, or a date or date-time in UTC.
-fn parse_approval_time(word: &str) -> Option<Timestamp> {
-    let word = word.trim();
+fn parse_approval_time(text: &str) -> Option<Timestamp> {
+    let text = text.trim();
     let in_utc = || {
-        let time = word.parse::<DateTime>().ok()?;
+        let time = text.parse::<DateTime>().ok()?;
         time.to_zoned(TimeZone::UTC).ok().map(|it| it.timestamp())
     };
-    word.parse().ok().or_else(in_utc)
+    text.parse().ok().or_else(in_utc)
 }
 
 #[cfg(test)]
@@ -79,10 +78,10 @@ mod tests {
 
     #[test]
     fn an_approval_is_a_time_or_a_day() {
-        let read = |word: &str| parse_approval_time(word).map(|it| it.to_string());
+        let read = |text: &str| parse_approval_time(text).map(|it| it.to_string());
         let evening = Some("2026-12-24T18:00:00Z".to_owned());
-        for word in ["2026-12-24T18:00:00Z", " 2026-12-24T19:00:00+01:00 ", "2026-12-24 18:00"] {
-            assert_eq!(read(word), evening, "{word}");
+        for text in ["2026-12-24T18:00:00Z", " 2026-12-24T19:00:00+01:00 ", "2026-12-24 18:00"] {
+            assert_eq!(read(text), evening, "{text}");
         }
         assert_eq!(read("2026-12-24").as_deref(), Some("2026-12-24T00:00:00Z"));
         assert_eq!((read("now"), read("true"), read("")), (None, None, None));

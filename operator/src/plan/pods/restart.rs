@@ -26,10 +26,7 @@ pub(super) fn restart_outdated_pod(
     observed: &Observed,
     ordinal: u32,
 ) -> Option<Action> {
-    match restart_when_template_synced(desired, observed, ordinal) {
-        RuleOutcome::Act(action) => Some(action),
-        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
-    }
+    restart_when_template_synced(desired, observed, ordinal).into_action()
 }
 
 /// Restarts the pod, or waits until the StatefulSet controller has seen the new template. An earlier restart would
@@ -39,10 +36,8 @@ pub(super) fn restart_when_template_synced(
     observed: &Observed,
     ordinal: u32,
 ) -> RuleOutcome {
-    let set = observed.stateful_set.as_ref().filter(|set| !set.terminating);
-    let seen = set.is_some_and(|set| {
-        set.up_to_date && set.template.as_deref() == Some(desired.template_hash.as_str())
-    });
+    let set = template::synced_stateful_set(observed);
+    let seen = set.is_some_and(|set| set.template.as_ref() == Some(&desired.template_hash));
     match observed.pods.get(&ordinal) {
         Some(pod) if seen || template::is_restart_only(observed, pod) => {
             let why =

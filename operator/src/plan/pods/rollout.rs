@@ -40,16 +40,16 @@ const BROKEN_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// Restarts a member that is both outdated and broken, without waiting for its turn in the rollout.
 pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let sick: Vec<u64> = cluster.gate.unhealthy_voters().collect();
+    let unhealthy: Vec<u64> = cluster.gate.unhealthy_voters().collect();
     let useless = |ordinal: u32, member: &Member, pod: &PodView| {
         if member.learner {
             return observed.report_of(member.id).is_none();
         }
-        let is_sick =
-            sick.contains(&member.id) && !is_running_but_unreported(observed, ordinal, pod);
-        let others_are_well = sick.iter().all(|id| *id == member.id);
-        let idle = !pod.ready && others_are_well && !is_rejoining(observed, member, pod, now);
-        is_sick
+        let is_unhealthy =
+            unhealthy.contains(&member.id) && !is_running_but_unreported(observed, ordinal, pod);
+        let others_are_healthy = unhealthy.iter().all(|id| *id == member.id);
+        let idle = !pod.ready && others_are_healthy && !is_rejoining(observed, member, pod, now);
+        is_unhealthy
             && cluster.gate.can_restart_unhealthy(member.id)
             && (!pod.running || idle || is_unready_in_long_outage(observed, ordinal, now))
     };
@@ -94,11 +94,10 @@ fn restart_with_effective_template(
     let set = template::synced_stateful_set(observed);
     let is_kept = set.is_some() && effective_spec::keeps_template(desired, observed, now);
     match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
-        Some(pod) => RuleOutcome::Act(Action::RestartPod {
-            ordinal,
-            uid: pod.uid.clone(),
-            why: RestartReason::Outdated,
-        }),
+        Some(pod) => {
+            let (uid, why) = (pod.uid.clone(), RestartReason::Outdated);
+            RuleOutcome::Act(Action::RestartPod { ordinal, uid, why })
+        }
         None => restart::restart_when_template_synced(desired, observed, ordinal),
     }
 }
@@ -120,10 +119,7 @@ pub(in crate::plan) fn restart_broken_without_quorum(
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
             && restart_helps(desired, observed, pod, now)
     })?;
-    match restart_with_effective_template(desired, observed, *ordinal, now) {
-        RuleOutcome::Act(action) => Some(action),
-        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
-    }
+    restart_with_effective_template(desired, observed, *ordinal, now).into_action()
 }
 
 /// Restarts the next healthy member that is outdated or has a restart request from the user.
@@ -132,16 +128,12 @@ pub(in crate::plan) fn restart_next_outdated_member(
     now: Timestamp,
 ) -> RuleOutcome {
     let desired = cluster.desired;
-    let outdated: Vec<(u32, &Member)> = cluster
-        .voters()
-        .filter(|(ordinal, _)| {
-            let pod = cluster.observed.pods.get(ordinal);
-            pod.is_some_and(|pod| template::is_outdated(desired, pod))
-        })
-        .collect();
+    let is_outdated = |(ordinal, _): &(u32, &Member)| {
+        cluster.observed.pods.get(ordinal).is_some_and(|pod| template::is_outdated(desired, pod))
+    };
+    let outdated: Vec<_> = cluster.voters().filter(is_outdated).collect();
     let is_asked = |(ordinal, _): &(u32, &Member)| {
-        let pod = cluster.observed.pods.get(ordinal);
-        pod.is_some_and(|pod| pod.restart_asked)
+        cluster.observed.pods.get(ordinal).is_some_and(|pod| pod.restart_asked)
     };
     let asked: Vec<_> = outdated.iter().copied().filter(is_asked).collect();
     let outdated = if asked.is_empty() { outdated } else { asked };
@@ -156,8 +148,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     if cluster.is_resizing() {
         return RuleOutcome::Settled;
     }
-    let wait =
-        |why| RuleOutcome::Wait(rollout_progress(desired, cluster, outdated.len(), ordinal, why));
+    let wait = |why| RuleOutcome::Wait(rollout_progress(cluster, outdated.len(), ordinal, why));
     if !is_asked(&(ordinal, member)) {
         let what = describe_rollout(template::version_change(desired, cluster.observed).as_ref());
         if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
@@ -169,11 +160,11 @@ pub(in crate::plan) fn restart_next_outdated_member(
     }
     // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
     let pod = cluster.observed.pods.get(&ordinal);
-    let comes_back = pod.is_some_and(|pod| template::is_restart_only(cluster.observed, pod));
+    let keeps_version = pod.is_some_and(|pod| template::is_restart_only(cluster.observed, pod));
     let unready = || {
         let unsaved =
             upgrade_backup_blocker(cluster.observed).or_else(|| version_record_blocker(cluster));
-        unsaved.or_else(|| downgrade_blocker(cluster)).filter(|_| !comes_back)
+        unsaved.or_else(|| downgrade_blocker(cluster)).filter(|_| !keeps_version)
     };
     if let Some(why) = disruption_blocker(cluster).or_else(unready) {
         return wait(why);
@@ -234,14 +225,14 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
-    let all_went_on = members.all(|member| {
+    let all_upgraded = members.all(|member| {
         let report = observed.report_of(member.id);
         let runs = report.and_then(|report| report.version.parse::<EtcdVersion>().ok());
         runs.is_some_and(|runs| runs.is_later_minor_than(version))
     });
     let is_prepared = database_format::downgrade_target(observed).is_some()
         && database_format::incompatible_format(observed, version).is_none();
-    (all_went_on && !is_prepared).then(|| database_format::describe_format_wait(version))
+    (all_upgraded && !is_prepared).then(|| database_format::describe_format_wait(version))
 }
 
 /// Returns the condition to wait for while the backup that precedes a minor version change is incomplete.
@@ -266,11 +257,8 @@ fn version_record_blocker(cluster: &Cluster<'_>) -> Option<String> {
 /// healthy, ready and caught up.
 pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
     if let Some(id) = cluster.gate.unhealthy_voters().next() {
-        return Some(format!(
-            "{} is healthy ({})",
-            cluster.member_name(id),
-            cluster.unhealthy_reason(id)
-        ));
+        let (name, why) = (cluster.member_name(id), cluster.unhealthy_reason(id));
+        return Some(format!("{name} is healthy ({why})"));
     }
     let observed = cluster.observed;
     let leader = observed.leader().and_then(|id| observed.report_of(id))?;
@@ -291,14 +279,8 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     })
 }
 
-fn rollout_progress(
-    desired: &Desired,
-    cluster: &Cluster<'_>,
-    outdated: usize,
-    next: u32,
-    why: String,
-) -> Waiting {
-    let total = cluster.voters().count();
+fn rollout_progress(cluster: &Cluster<'_>, outdated: usize, next: u32, why: String) -> Waiting {
+    let (desired, total) = (cluster.desired, cluster.voters().count());
     Waiting::Rollout {
         change: template::version_change(desired, cluster.observed),
         done: total.saturating_sub(outdated),

@@ -6,8 +6,8 @@ use crate::{
 };
 
 pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
-    let is_wanted = pod.template.as_deref() == Some(desired.template_hash.as_str());
-    !pod.terminating && (!is_wanted || pod.misconfigured || pod.restart_asked)
+    let is_current = pod.template.as_deref() == Some(desired.template_hash.as_str());
+    !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked)
 }
 
 /// Whether the StatefulSet controller would create this pod from another template now.
@@ -29,8 +29,8 @@ pub(super) fn is_restart_only(observed: &Observed, pod: &PodView) -> bool {
 
 /// Returns the current and desired etcd versions, if they differ.
 pub(super) fn version_change(desired: &Desired, observed: &Observed) -> Option<(String, String)> {
-    let wanted = desired.version.to_string();
+    let target = desired.version.to_string();
     let reports = observed.reports.values().flatten();
-    let mut others = reports.filter(|report| report.version != wanted);
-    others.next().map(|report| (report.version.clone(), wanted.clone()))
+    let mut differing = reports.filter(|report| report.version != target);
+    differing.next().map(|report| (report.version.clone(), target.clone()))
 }

@@ -77,24 +77,19 @@ pub(in crate::plan) fn deleted_claim_advice(
     now: Timestamp,
 ) -> Advice {
     let revision = observed.revision_from_metrics(ordinal);
-    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
+    let stored = stored_revision(observed);
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
     let Some((stored, restore)) = stored.zip(restore_latest_request(observed, now)) else {
-        return Advice {
-            message: save_data_advice(desired, observed, ordinal),
-            ..Advice::default()
-        };
+        let message = save_data_advice(desired, observed, ordinal);
+        return Advice { message, ..Advice::default() };
     };
     let message = format!(
         "its PVC was deleted, so it cannot be restarted. The backup store has all of its writes: restore revision {stored} with {}{}",
         restore.kubectl_command(&desired.identity),
         external_members_warning(&desired.identity, observed)
     );
-    prepend_external_removal(
-        &desired.identity,
-        observed,
-        Advice { message, approvals: vec![restore] },
-    )
+    let advice = Advice { message, approvals: vec![restore] };
+    prepend_external_removal(&desired.identity, observed, advice)
 }
 
 /// Explains how to save the data of a member whose PVC was deleted. The command that deletes its pod is included only
@@ -110,11 +105,8 @@ pub(in crate::plan) fn save_data_advice(
             observed.report_by_ordinal(*it).is_some() || observed.unserved.contains_key(it);
         has_data && !deleted_claim::loses_data_with_pod(desired, observed, *it)
     };
-    let has_backup = observed
-        .backups
-        .as_ref()
-        .and_then(|it| it.latest.as_ref())
-        .is_some_and(|it| it.name.is_some());
+    let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());
+    let has_backup = latest.is_some_and(|it| it.name.is_some());
     if !has_backup && !observed.pods.keys().any(has_lasting_copy) {
         return SAVE_DATA_FIRST_HINT.to_owned();
     }
@@ -161,7 +153,7 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
-    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
+    let stored = stored_revision(observed);
     let stored =
         stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
     Some(format!(
@@ -200,7 +192,7 @@ fn unresponsive_voter_advice(
 
 fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
+    let stored = stored_revision(observed);
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
@@ -230,9 +222,7 @@ fn advice_without_survivor(
 ) -> Advice {
     let restore = restore_latest_request(observed, now);
     let any = restore_request_for("BACKUP", observed, now);
-    let revision = RestorableRevisions::from_copies(copies_in_store(observed))
-        .highest_in_store()
-        .filter(|_| is_archived_revision_known(observed));
+    let revision = stored_revision(observed).filter(|_| is_archived_revision_known(observed));
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
@@ -241,9 +231,8 @@ fn advice_without_survivor(
     let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
     let fence = external_members_warning(&desired.identity, observed);
     let from_store = format!("{what}, which keeps the volumes: {command}{fence}");
-    let message = match learner
-        .map(|it| (it.revision, learner_restore_advice(desired, observed, it)))
-    {
+    let learner = learner.map(|it| (it.revision, learner_restore_advice(desired, observed, it)));
+    let message = match learner {
         None => format!(
             "no member with data answers: bring back a node or a volume of one, or {from_store}{}",
             if has_never_served(observed) { NEVER_SERVED_HINT } else { "" }
@@ -271,11 +260,8 @@ fn advice_with_survivor(
 ) -> Advice {
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
-    let recover = format!(
-        "{}{}",
-        recovery.kubectl_command(identity),
-        external_members_warning(identity, observed)
-    );
+    let warning = external_members_warning(identity, observed);
+    let recover = format!("{}{warning}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
     let restorable = RestorableRevisions::from_copies(DataCopies {
         volumes: revision.into_iter().collect(),
@@ -290,11 +276,8 @@ fn advice_with_survivor(
              recover from {member} alone and lose the writes after that: {recover}",
             restore.kubectl_command(identity)
         );
-        return prepend_external_removal(
-            identity,
-            observed,
-            Advice { message, approvals: vec![restore, recovery] },
-        );
+        let advice = Advice { message, approvals: vec![restore, recovery] };
+        return prepend_external_removal(identity, observed, advice);
     }
     let compared = match (revision, restorable.highest_in_store()) {
         _ if !is_archived_revision_known(observed) => {
@@ -312,6 +295,11 @@ fn advice_with_survivor(
         "{start}, recover from {member} alone{compared}, losing writes that only the others had: {recover}"
     );
     Advice { message, approvals: vec![recovery] }
+}
+
+/// Returns the highest revision that the backup store is known to have.
+fn stored_revision(observed: &Observed) -> Option<i64> {
+    RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store()
 }
 
 /// Returns the revisions of the current history that the backup store is known to have, without reading the store.
@@ -357,10 +345,8 @@ pub(in crate::plan) fn restore_request_at(
 ) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
     let outage = outage.strftime("%Y%m%dT%H%M%SZ");
-    Approval {
-        annotation: RESTORE_ANNOTATION,
-        value: format!("{cluster}/{target}/anyway/{OUTAGE_PREFIX}{outage}"),
-    }
+    let value = format!("{cluster}/{target}/anyway/{OUTAGE_PREFIX}{outage}");
+    Approval { annotation: RESTORE_ANNOTATION, value }
 }
 
 fn warnings(desired: &Desired, observed: &Observed) -> String {

@@ -67,8 +67,7 @@ pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
 /// `Available` may have turned `False` earlier for another reason, such as a stop or a full database.
 pub(in crate::plan) fn is_outage_long_enough(observed: &Observed, now: Timestamp) -> bool {
     let long = |since: &Time| now.duration_since(since.0) >= MIN_OUTAGE_PERIOD;
-    let mut conditions = observed.status.conditions.iter();
-    let available = conditions.find(|it| it.type_ == AVAILABLE);
+    let available = observed.status.conditions.iter().find(|it| it.type_ == AVAILABLE);
     let is_lost = available.is_some_and(|it| {
         it.status == "False" && it.reason == QUORUM_LOST && long(&it.last_transition_time)
     });

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, MemberStatus, RESUMING, STOPPED},
-    observe::Observed,
+    observe::{Observed, parse_member_id},
     plan::{
         DataLoss,
         membership::{data_loss, deleted_claim},
@@ -38,7 +38,6 @@ pub struct QuorumLoss {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
     pub ordinal: u32,
-    /// The member's name.
     pub member: String,
     /// The etcd member ID.
     pub id: u64,
@@ -119,8 +118,8 @@ impl QuorumLoss {
         };
         let report = observed.report_of(id);
         self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
-        if let Some(damage) = data_loss::detect_data_loss(observed, ordinal, id, now) {
-            return self.lost.push((name, damage));
+        if let Some(loss) = data_loss::detect_data_loss(observed, ordinal, id, now) {
+            return self.lost.push((name, loss));
         }
         let knows = report.map(|report| (Some(report.term), report.raft_index));
         let unserved = observed.unserved.get(&ordinal).map(|index| (None, *index));
@@ -141,8 +140,8 @@ impl QuorumLoss {
 impl fmt::Display for QuorumLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = Vec::new();
-        for (member, damage) in &self.lost {
-            parts.push(format!("{member} is lost ({damage})"));
+        for (member, loss) in &self.lost {
+            parts.push(format!("{member} is lost ({loss})"));
         }
         for (member, why) in &self.silent {
             parts.push(format!("{member} does not answer ({why})"));
@@ -164,12 +163,8 @@ pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<T
     let mut conditions = status.conditions.iter();
     conditions
         .find(|it| {
-            let wanted = ![STOPPED, RESUMING].contains(&it.reason.as_str());
-            it.type_ == AVAILABLE && it.status == "False" && wanted
+            let is_outage = ![STOPPED, RESUMING].contains(&it.reason.as_str());
+            it.type_ == AVAILABLE && it.status == "False" && is_outage
         })
         .map(|condition| condition.last_transition_time.0)
-}
-
-pub(super) fn parse_member_id(id: &str) -> Option<u64> {
-    u64::from_str_radix(id, 16).ok()
 }

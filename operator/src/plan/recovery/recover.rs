@@ -22,17 +22,16 @@ use super::{
         configured_survivor, expected_approval, has_survivor_lost_data, is_forced_start_configured,
         is_new_outage, is_outage_long_enough,
     },
-    quorum_loss::parse_member_id,
 };
 use crate::{
-    observe::{ClaimView, Observed},
+    observe::{ClaimView, Observed, parse_member_id},
     plan::{
         Action, Cluster, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
         bootstrap::CONFIG_REFRESH_PERIOD,
         first_pod_problem,
         membership::{deleted_claim::loses_data_with_pod, external_members},
         outcome::RuleOutcome,
-        pods::{fence, template},
+        pods::{fence, restart::restart_pod_action, template},
         quorum,
     },
     resources::member_config,
@@ -56,7 +55,7 @@ pub(in crate::plan) fn plan(
     now: Timestamp,
     why: &str,
 ) -> Plan {
-    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let replicas = observed.replicas();
     if let Some(plan) = continue_recovery(desired, observed, now) {
         return plan;
     }
@@ -67,8 +66,8 @@ pub(in crate::plan) fn plan(
         && elsewhere.is_none()
         && observed.others.reports().next().is_none()
         && (loss.is_permanent() || is_outage_long_enough(observed, now));
-    let right = expected_approval(&observed.status);
-    let is_given = desired.recovery_token == right && !is_new_outage(observed);
+    let expected = expected_approval(&observed.status);
+    let is_given = desired.recovery_token == expected && !is_new_outage(observed);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
         let (ordinal, id) = (survivor.ordinal, survivor.id);
         let unserved = observed.report_of(id).is_none();
@@ -89,7 +88,7 @@ pub(in crate::plan) fn plan(
             Advice { message: format!("{}: {}", survivor.member, advice.message), ..advice }
         }
         None => elsewhere.unwrap_or_else(|| {
-            quorum_loss_advice(desired, observed, &loss, right.filter(|_| may_act), now)
+            quorum_loss_advice(desired, observed, &loss, expected.filter(|_| may_act), now)
         }),
     };
     Plan {
@@ -118,13 +117,11 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
         return (desired.recovery_token == expected_approval(&observed.status)).then(|| {
             let member = desired.identity.member(ordinal);
-            Plan::wait(Waiting::Recovering {
-                member,
-                trouble: Some(observed.unresponsive_reason(ordinal)),
-            })
+            let trouble = Some(observed.unresponsive_reason(ordinal));
+            Plan::wait(Waiting::Recovering { member, trouble })
         });
     }
-    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let replicas = observed.replicas();
     let earlier = pre_recovery_pod_uid(observed);
     let mut plan = plan_forced_start(desired, observed, ordinal, id, earlier);
     plan.replicas = Some(replicas.max(ordinal + 1));
@@ -185,27 +182,19 @@ fn restart_with_force_flag(
         (None, None) => template::predates_template(observed, pod),
         (Some(_), None) => false,
     };
-    is_old.then(|| Action::RestartPod {
-        ordinal,
-        uid: pod.uid.clone(),
-        why: RestartReason::ForceNewCluster,
-    })
+    restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
 }
 
 /// Restarts a pod that still runs a member from before the recovery. Such members could regain a majority of the old
 /// cluster and accept writes that would be lost. The new pod has no configuration until its member is added again.
 fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
-    let (ordinal, pod) = pods.find(|(ordinal, pod)| {
+    let (ordinal, _) = pods.find(|(ordinal, pod)| {
         let claim = observed.claims.get(ordinal);
         let keeps_its_volume = claim.is_some_and(|claim| !claim.terminating);
         **ordinal != survivor && pod.joined && !pod.terminating && keeps_its_volume
     })?;
-    Some(Action::RestartPod {
-        ordinal: *ordinal,
-        uid: pod.uid.clone(),
-        why: RestartReason::EarlierMember,
-    })
+    restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
 }
 
 /// Stage 3, first half: waits until the status counts the recovery, so that the approval cannot be used twice.
@@ -228,9 +217,7 @@ fn force_started_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
 
 /// Stage 3, second half: restarts the survivor without `force-new-cluster`.
 pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
-    let Some((ordinal, id, _)) = force_started_member(cluster) else {
-        return RuleOutcome::Settled;
-    };
+    let Some((ordinal, id, _)) = force_started_member(cluster) else { return RuleOutcome::Settled };
     let member = cluster.desired.identity.member(ordinal);
     if loses_data_with_pod(cluster.desired, cluster.observed, ordinal) {
         // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
@@ -253,12 +240,9 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
         let started = pod.started;
         started.is_some_and(|started| now.duration_since(started) >= NAME_PUBLISH_DELAY)
     });
-    match named {
-        Some(pod) => RuleOutcome::Act(Action::RestartPod {
-            ordinal,
-            uid: pod.uid.clone(),
-            why: RestartReason::RecoveryOver,
-        }),
+    let why = RestartReason::RecoveryOver;
+    match named.and_then(|_| restart_pod_action(cluster.observed, ordinal, why)) {
+        Some(action) => RuleOutcome::Act(action),
         None => {
             RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
         }
@@ -292,9 +276,9 @@ pub(in crate::plan) fn retain_other_volumes(
         let mut members = observed.status.members.iter();
         members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
     };
-    let others = observed.claims.iter().filter(|(it, _)| **it != survivor);
+    let claims = observed.claims.iter().filter(|(it, _)| **it != survivor);
     // An unbound PVC holds no data.
-    let mut undecided = others.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
+    let mut undecided = claims.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
     let found = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim));
     let found = found.map(|(ordinal, claim)| retain_volume(*ordinal, claim));
     found.or_else(|| retain_deleted_volume(desired, observed, Some(survivor)))
@@ -329,11 +313,8 @@ pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<A
 }
 
 pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action {
-    Action::KeepVolume {
-        ordinal,
-        uid: claim.uid.clone(),
-        volume: claim.volume.clone().unwrap_or_default(),
-    }
+    let volume = claim.volume.clone().unwrap_or_default();
+    Action::KeepVolume { ordinal, uid: claim.uid.clone(), volume }
 }
 
 /// Returns the current configuration files without bootstrap flags and with the desired settings, because pods are also
@@ -348,11 +329,11 @@ fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<Str
     for (name, file) in &mut files {
         let ordinal = member_config::ordinal_of_file(&desired.identity, name);
         let joining = member_config::with_existing_state(file);
-        let wanted = ordinal.and_then(|it| {
-            let wanted = member_config::with_desired_settings(desired, it, &joining)?;
-            Some(fence::preserve_fence(desired, it, &joining, wanted))
+        let updated = ordinal.and_then(|it| {
+            let updated = member_config::with_desired_settings(desired, it, &joining)?;
+            Some(fence::preserve_fence(desired, it, &joining, updated))
         });
-        *file = wanted.unwrap_or(joining);
+        *file = updated.unwrap_or(joining);
     }
     for (name, file) in config_from_status(desired, observed) {
         files.entry(name).or_insert(file);

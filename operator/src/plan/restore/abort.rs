@@ -11,7 +11,7 @@ use crate::{
     validate::Desired,
 };
 
-/// The status message while a restore is being aborted. `legacy::is_reverting` matches this text when the CRD lacks
+/// The status message while a restore is being aborted. `legacy_messages::is_reverting` matches this text when the CRD lacks
 /// `status.restore`.
 const REVERTING_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
@@ -38,7 +38,7 @@ pub(crate) fn is_reverting(desired: &Desired, observed: &Observed) -> bool {
 }
 
 fn is_stopping(observed: &Observed) -> bool {
-    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let replicas = observed.replicas();
     replicas == 0 && observed.pods.values().all(|pod| pod.terminating)
 }
 
@@ -52,9 +52,7 @@ pub(in crate::plan) fn is_first_member_failing(observed: &Observed) -> bool {
 
 /// Whether the restore annotation was removed or names another backup.
 fn is_abort_requested(observed: &Observed) -> bool {
-    let Some(view) = &observed.restore else {
-        return true;
-    };
+    let Some(view) = &observed.restore else { return true };
     let restored = observed.claims.get(&0).and_then(|it| it.restored.as_ref());
     let named = view.source.as_ref().ok().map(|source| &source.backup);
     named.zip(restored).is_some_and(|(named, restored)| named != restored)

@@ -59,8 +59,7 @@ pub(in crate::plan) fn plan(
         // The restore is already complete, and the observed status is stale.
         return None;
     }
-    let set = observed.stateful_set.as_ref();
-    let runs = set.is_some_and(|set| set.replicas > 0);
+    let runs = observed.replicas() > 0;
     if let Some(view) = &observed.restore
         && observed.is_restore_source_unknown()
         && (!runs || is_between_clusters(desired, observed))
@@ -77,10 +76,10 @@ pub(in crate::plan) fn plan(
         }
         return Some(stop_all_members(desired, observed));
     }
-    if let Some(trouble) = describe_blocking_pod(desired, observed) {
+    if let Some(problem) = describe_blocking_pod(desired, observed) {
         let since = quorum_loss::unavailable_since(&observed.status);
         let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
-        return Some(with_abort_hint(restore::restoring_plan(None, Some(trouble), lasts)));
+        return Some(with_abort_hint(restore::restoring_plan(None, Some(problem), lasts)));
     }
     if source.unsaved
         && let Some(keep) = recover::retain_other_volumes(desired, observed, 0)
@@ -89,10 +88,10 @@ pub(in crate::plan) fn plan(
     }
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let replaces = source.replaces.as_ref();
-    let is_there =
+    let is_restored =
         claim.is_some_and(|claim| restore::has_restored_backup(claim, &source.backup, replaces));
     let pod = observed.restore.as_ref()?.pod.as_ref();
-    Some(with_abort_hint(match (pod, is_there) {
+    Some(with_abort_hint(match (pod, is_restored) {
         (Some(pod), true) => restore::delete_restore_pod(pod, now),
         (Some(pod), false) => restore::track_restore_pod(pod, observed, now),
         (None, true) => start_restored_member(desired, observed, now),
@@ -129,23 +128,23 @@ const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
 
 /// Appends to a fault message how to abort the restore and restart the old cluster.
 fn with_abort_hint(mut plan: Plan) -> Plan {
-    if let Some(Waiting::Restoring { trouble: Some(trouble), fault: true }) = &mut plan.waiting {
-        trouble.push_str("; to have the cluster start as it was, remove the annotation ");
-        trouble.push_str(RESTORE_ANNOTATION);
+    if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
+        problem.push_str("; to have the cluster start as it was, remove the annotation ");
+        problem.push_str(RESTORE_ANNOTATION);
     }
     plan
 }
 
 fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let refused = || pod_creation_rejected(desired, observed).map(|it| it.to_string());
-    let trouble = first_pod_problem(desired, observed).or_else(refused);
+    let problem = first_pod_problem(desired, observed).or_else(refused);
     let created = observed.pods.get(&0).and_then(|pod| pod.created);
     let is_late = created.is_none_or(|it| now.duration_since(it) >= restore::POD_START_TIMEOUT);
-    let fault = trouble.is_some() && is_late && abort::is_first_member_failing(observed);
-    let way_on = if fault { FIX_SPEC_HINT } else { "" };
-    let trouble = trouble.map(|trouble| format!("{trouble}{way_on}"));
+    let fault = problem.is_some() && is_late && abort::is_first_member_failing(observed);
+    let hint = if fault { FIX_SPEC_HINT } else { "" };
+    let problem = problem.map(|problem| format!("{problem}{hint}"));
     with_abort_hint(Plan {
-        waiting: Some(Waiting::Restoring { trouble, fault }),
+        waiting: Some(Waiting::Restoring { trouble: problem, fault }),
         ..restore::start_first_member(desired, observed)
     })
 }
@@ -170,12 +169,12 @@ fn blocking_reason(
     observed: &Observed,
     source: &RestoreSource,
 ) -> Option<String> {
-    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let runs = observed.replicas() > 0;
     let refused = observed.refused_write.as_ref().filter(|_| runs);
     let refused =
         || refused.map(|(what, why)| format!("Kubernetes rejected the request to {what}: {why}"));
     let is_other = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
-    let has_others = match observed.membership.members() {
+    let has_external = match observed.membership.members() {
         Some(members) => members.iter().any(is_other),
         None => observed.has_external_voters(&desired.identity),
     };
@@ -192,7 +191,7 @@ fn blocking_reason(
             "the PVC of {member} was deleted, and stopping its pod would delete its data: the member is replaced first"
         ));
     }
-    if has_others {
+    if has_external {
         let why = "the cluster has external members, which would keep serving the old data: remove \
              them first";
         return Some(why.to_owned());
@@ -245,9 +244,7 @@ pub(in crate::plan) fn pending_reason(desired: &Desired, observed: &Observed) ->
 
 /// Returns the ID of the restored cluster once it serves, while the status still has the old ID.
 pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
-    let Membership::Known { cluster_id, .. } = &observed.membership else {
-        return None;
-    };
+    let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
     let (expected, _) = lost_data::configured_restore_ids(desired, observed)?;
     (*cluster_id == expected).then_some(expected)
 }

@@ -30,11 +30,8 @@ pub(in crate::plan) fn wait_for_new_request(
         && observed.claims.get(&0).is_some_and(|it| it.terminating)
     {
         // The operator cannot reach the member, which may be serving from the only copy.
-        return Some(restore::restoring_plan(
-            None,
-            Some(format!("{member}: {SAVE_DATA_FIRST_HINT}")),
-            true,
-        ));
+        let problem = format!("{member}: {SAVE_DATA_FIRST_HINT}");
+        return Some(restore::restoring_plan(None, Some(problem), true));
     }
     if has_new_request(observed, pod) {
         return None;
@@ -44,7 +41,7 @@ pub(in crate::plan) fn wait_for_new_request(
     let advice = request
         .iter()
         .map(|it| format!("; to restore again: {}", it.kubectl_command(&desired.identity)));
-    let trouble = format!(
+    let problem = format!(
         "{member} lost its data after the restore, and any writes since then are lost{}",
         advice.collect::<String>()
     );
@@ -52,7 +49,7 @@ pub(in crate::plan) fn wait_for_new_request(
         // After a scale to 0 there is no pod whose creation time the request could name.
         replicas: observed.pods.is_empty().then_some(1),
         approvals: request.into_iter().collect(),
-        ..restore::restoring_plan(None, Some(trouble), true)
+        ..restore::restoring_plan(None, Some(problem), true)
     })
 }
 
@@ -71,10 +68,8 @@ pub(in crate::plan) fn configured_restore_ids(
     let requested = observed.restore_request.as_ref().and_then(|it| it.value.split('/').nth(1));
     let requested =
         restore_source(observed).map(|it| it.backup.as_str()).or(requested.map(str::trim));
-    let mut ids = on_claim
-        .into_iter()
-        .chain(requested)
-        .map(|it| desired.identity.restored_ids(it, Some(replaces)));
+    let backups = on_claim.into_iter().chain(requested);
+    let mut ids = backups.map(|it| desired.identity.restored_ids(it, Some(replaces)));
     let file = observed.config.as_ref()?.get(&member_config::file_name(&desired.identity, 0))?;
     ids.find(|(_, member)| member_config::member_id(file) == Some(*member))
 }
@@ -98,7 +93,7 @@ fn detect_lost_restore<'a>(
         Some(_) => pod
             .filter(|pod| !pod.running && pod.restarts > 0)
             .and_then(data_loss::last_exit_cause)
-            .is_some_and(|words| words.tell_of_a_loss()),
+            .is_some_and(|cause| cause.tell_of_a_loss()),
         None => true,
     };
     (is_lost && observed.report_of(member).is_none()).then_some((source, pod))

@@ -23,30 +23,18 @@ use crate::{
     validate::Desired,
 };
 
-/// A step in bootstrapping a cluster from existing data: a backup, or the volumes of an earlier cluster.
+/// A step in bootstrapping a cluster from existing data: a backup, or the volumes of an earlier cluster. The
+/// fields `claim` and `pod` are UIDs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreStep {
     /// Adopt a PVC of an earlier cluster.
-    TakeOver {
-        /// The ordinal of the member that the PVC belongs to.
-        ordinal: u32,
-        /// The UID of the PVC.
-        claim: String,
-    },
+    TakeOver { ordinal: u32, claim: String },
     /// Create the restore pod, which writes the backup to the first member's volume.
     Fetch,
     /// Record on the PVC that the restore pod has succeeded.
-    Accept {
-        /// The UID of the PVC.
-        claim: String,
-        /// The name of the restored backup.
-        backup: String,
-    },
+    Accept { claim: String, backup: String },
     /// Delete a restore pod that has finished or is stuck.
-    CleanUp {
-        /// The UID of the restore pod.
-        pod: String,
-    },
+    CleanUp { pod: String },
 }
 
 /// A restore pod that has not started within this time is reported as a fault.
@@ -73,9 +61,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     if let Some(earlier) = bootstrap::wait_for_earlier_volumes(desired, observed) {
         return Plan::wait(earlier);
     }
-    let Some(view) = view else {
-        return Plan::default();
-    };
+    let Some(view) = view else { return Plan::default() };
     let refused = match &view.source {
         Ok(source) => check_backup_fits(desired, observed, source),
         Err(why) => Some(why.clone()),
@@ -83,7 +69,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     if refused.is_some() {
         return restoring_plan(None, refused, true);
     }
-    let runs = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let runs = observed.replicas();
     if runs > 0 || !observed.pods.is_empty() {
         // The StatefulSet was scaled by hand, and its pod holds the volume.
         return Plan { replicas: Some(0), ..restoring_plan(None, None, false) };
@@ -185,11 +171,10 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
             let source = observed.restore.as_ref().and_then(|it| it.source.as_ref().ok());
             let replaces = source.and_then(|source| source.replaces.as_ref());
             match claim.filter(|claim| !has_restored_backup(claim, &backup, replaces)) {
-                Some(claim) => restoring_plan(
-                    Some(RestoreStep::Accept { claim: claim.uid.clone(), backup }),
-                    None,
-                    false,
-                ),
+                Some(claim) => {
+                    let step = RestoreStep::Accept { claim: claim.uid.clone(), backup };
+                    restoring_plan(Some(step), None, false)
+                }
                 None => delete_restore_pod(pod, now),
             }
         }
@@ -253,15 +238,12 @@ pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan
     let first = desired.identity.bootstrap_member_id(0);
     let id = restored_ids(desired, observed).map_or(first, |(_, member)| member);
     let answering = observed.reports.values().filter(|it| it.is_ok()).count();
+    let trouble = first_pod_problem(desired, observed);
     Plan {
         config: Some(member_config::config_files(desired, &[(0, id)].into(), &BTreeSet::from([0]))),
         replicas: Some(1),
         protected_voters: 1,
-        waiting: Some(Waiting::FirstMembers {
-            answering,
-            wanted: 1,
-            trouble: first_pod_problem(desired, observed),
-        }),
+        waiting: Some(Waiting::FirstMembers { answering, wanted: 1, trouble }),
         ..Plan::default()
     }
 }

@@ -55,7 +55,7 @@ pub(crate) fn rejection_message(
     }
     // An unavailable cluster accepts no writes, so waiting loses nothing, and the request may be the only way to
     // recover.
-    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let runs = observed.replicas() > 0;
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_served_since(observed, outage) => {

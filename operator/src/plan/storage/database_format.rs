@@ -4,8 +4,7 @@ use crate::{api::version::EtcdVersion, observe::Observed};
 
 /// Returns the target version of the downgrade that is enabled in etcd, if any.
 pub(in crate::plan) fn downgrade_target(observed: &Observed) -> Option<EtcdVersion> {
-    let mut databases = observed.databases.values();
-    databases.find_map(|database| database.back_to)
+    observed.databases.values().find_map(|database| database.back_to)
 }
 
 /// Describes the condition that a downgrade to `to` waits for.

@@ -91,8 +91,7 @@ fn is_near_quota(size: i64, quota: i64) -> bool {
 }
 
 fn has_nospace_alarm(observed: &Observed) -> bool {
-    let mut reports = observed.reports.values().flatten();
-    reports.any(MemberReport::has_space_alarm)
+    observed.reports.values().flatten().any(MemberReport::has_space_alarm)
 }
 
 /// Returns the next member worth defragmenting: highest ordinal first, as in a rollout, and the leader last.
@@ -111,9 +110,7 @@ fn next_member_to_defragment<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Memb
 fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberReport) -> bool {
     let observed = cluster.observed;
     let database = observed.databases.get(&ordinal);
-    let Some(in_use) = database.map(|it| it.in_use).filter(|it| *it > 0) else {
-        return false;
-    };
+    let Some(in_use) = database.map(|it| it.in_use).filter(|it| *it > 0) else { return false };
     let (size, quota) = (report.db_size, cluster.desired.options.quota_bytes());
     let (free, share) = (size - in_use, |percent: i64| size / 100 * percent);
     let is_near = is_near_quota(size, quota);

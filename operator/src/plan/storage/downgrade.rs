@@ -24,9 +24,9 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
         return RuleOutcome::Settled;
     }
     let Some(downgrade) = &desired.downgrade else {
-        let is_taken_back =
+        let is_reverted =
             downgrade_target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
-        return if is_taken_back {
+        return if is_reverted {
             RuleOutcome::Act(Action::CancelDowngrade)
         } else {
             RuleOutcome::Settled
@@ -65,10 +65,8 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
 /// Whether all databases are converted, so that members may restart on the earlier release. Once the pod template has
 /// that release, an unresponsive member is assumed to be restarting. With one or two members, that also loses quorum.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
-    let Some(downgrade) = &desired.downgrade else {
-        return false;
-    };
-    let has_begun = observed.stateful_set.as_ref().is_some_and(|set| {
+    let Some(downgrade) = &desired.downgrade else { return false };
+    let has_started = observed.stateful_set.as_ref().is_some_and(|set| {
         set.image.as_deref().and_then(version_from_image) == Some(downgrade.to)
             || set.template.as_ref() == Some(&apply_downgrade(desired.clone()).template_hash)
     });
@@ -77,6 +75,6 @@ pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> b
         members.is_some_and(|all| all.iter().all(|it| observed.report_of(it.id).is_some()));
     // The databases of external members are not prepared, and a new member of the earlier release could not join them.
     let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
-    (has_begun || all_answer && !has_external)
+    (has_started || all_answer && !has_external)
         && incompatible_format(observed, downgrade.to).is_none()
 }

@@ -29,13 +29,10 @@ pub struct AgentPod {
     pub uid: String,
     /// The pod's `resourceVersion`.
     pub revision: String,
-    /// The pod's creation time.
     pub created: Option<Timestamp>,
-    /// Whether the pod is being deleted.
     pub terminating: bool,
     /// The pod's `deletionTimestamp`: the time by which the kubelet should have stopped it.
     pub gone_by: Option<Timestamp>,
-    /// The node that the pod is scheduled on.
     pub node: Option<String>,
     pub state: AgentState,
 }
@@ -43,16 +40,10 @@ pub struct AgentPod {
 /// The progress of an agent pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AgentState {
-    /// The pod is pending or running.
-    Running {
-        /// The reason why the pod is blocked, if it is.
-        trouble: Option<String>,
-    },
-    /// The agent completed successfully.
-    Succeeded {
-        /// The agent's termination message.
-        message: String,
-    },
+    /// The pod is pending or running. `trouble` says why it is blocked, if it is.
+    Running { trouble: Option<String> },
+    /// The agent completed successfully, with this termination message.
+    Succeeded { message: String },
     /// The agent failed, or Kubernetes terminated the pod.
     Failed {
         /// The agent's termination message, or Kubernetes' reason for terminating the pod.
@@ -119,8 +110,8 @@ pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
 
 fn agent_termination_message(status: &PodStatus) -> String {
     let own = container_statuses(status).filter(|it| it.name == AGENT_CONTAINER);
-    let mut words = own.filter_map(|it| terminated_state(it)?.message.clone());
-    words.find(|it| !it.is_empty()).unwrap_or_default()
+    let mut text = own.filter_map(|it| terminated_state(it)?.message.clone());
+    text.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
 /// Explains why the pod failed. Prefers Kubernetes' reason (eviction, deadline), then the operator's containers, then
@@ -232,10 +223,10 @@ mod tests {
 
     #[test]
     fn missing_etcdutl_is_reported_as_the_cause() {
-        let words = "exec: \"/usr/local/bin/etcdutl\": stat /usr/local/bin/etcdutl: no such file or directory";
+        let text = "exec: \"/usr/local/bin/etcdutl\": stat /usr/local/bin/etcdutl: no such file or directory";
         let ended = json!({
             "name": "restore", "image": "", "imageID": "", "ready": false, "restartCount": 0,
-            "state": {"terminated": {"exitCode": 128, "reason": "StartError", "message": words}},
+            "state": {"terminated": {"exitCode": 128, "reason": "StartError", "message": text}},
         });
         let AgentState::Failed { message, .. } =
             state_from_json(json!({"phase": "Failed", "containerStatuses": [ended]}))

@@ -58,11 +58,8 @@ fn fatal_message(line: &str) -> Option<String> {
     let entry: Value = serde_json::from_str(line).ok()?;
     let message =
         entry["msg"].as_str().filter(|_| entry["level"] == "fatal" || entry["level"] == "panic")?;
-    Some(
-        entry["error"]
-            .as_str()
-            .map_or_else(|| message.to_owned(), |why| format!("{message}: {why}")),
-    )
+    let error = entry["error"].as_str();
+    Some(error.map_or_else(|| message.to_owned(), |why| format!("{message}: {why}")))
 }
 
 #[cfg(test)]
