@@ -49,11 +49,11 @@ use crate::{
 /// ConfigMap.
 struct MembershipSource<'a> {
     /// Whether the membership was read from etcd.
-    is_told: bool,
+    is_from_etcd: bool,
     /// The members' ConfigMap, from the cache.
     config: Option<&'a ConfigMap>,
     /// Objects with a conflicting name that the cluster does not own. They are never written.
-    strangers: &'a [UnownedObject],
+    unowned: &'a [UnownedObject],
     /// Cached result of checking `config` against the API server.
     is_latest: OnceCell<bool>,
 }
@@ -69,11 +69,8 @@ fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
 
 /// Whether a PVC records that its member has TLS peer URLs.
 fn has_tls(claim: &PersistentVolumeClaim) -> bool {
-    let data = claim
-        .annotations()
-        .get(MEMBER_ANNOTATION)
-        .and_then(|it| it.parse::<MemberAnnotation>().ok());
-    data.is_some_and(|it| it.over_tls)
+    let data = claim.annotations().get(MEMBER_ANNOTATION);
+    data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
 }
 
 fn claim_template_size(live: &LiveObjects) -> Option<&Quantity> {
@@ -94,18 +91,18 @@ impl Executor<'_> {
         if plan.config.is_none() && plan.replicas.is_none() {
             return Ok(());
         }
-        let picture = self.inputs_fingerprint(plan, live);
-        if self.memory.is_known_in_sync(self.cluster, picture) {
+        let fingerprint = self.inputs_fingerprint(plan, live);
+        if self.memory.is_known_in_sync(self.cluster, fingerprint) {
             return Ok(());
         }
         let basis = MembershipSource {
-            is_told: observed.membership.members().is_some(),
+            is_from_etcd: observed.membership.members().is_some(),
             config: live.config_map.as_ref(),
-            strangers: &observed.strangers,
+            unowned: &observed.strangers,
             is_latest: OnceCell::new(),
         };
         if self.apply_drifted_objects(plan, live, &basis).await? {
-            self.memory.record_in_sync(self.cluster, picture);
+            self.memory.record_in_sync(self.cluster, fingerprint);
         }
         Ok(())
     }
@@ -125,8 +122,7 @@ impl Executor<'_> {
         see(live.stateful_set.as_ref().map(|it| &it.metadata));
         see(live.config_map.as_ref().map(|it| &it.metadata));
         see(live.budget.as_ref().map(|it| &it.metadata));
-        let policy = live.policy.as_ref();
-        see(policy.and_then(|it| it.as_ref().map(|it| &it.metadata)));
+        see(live.policy.as_ref().and_then(|it| it.as_ref().map(|it| &it.metadata)));
         live.services.values().for_each(|it| see(Some(&it.metadata)));
         live.claims.values().for_each(|it| see(Some(&it.metadata)));
         hasher.finish()
@@ -184,17 +180,17 @@ impl Executor<'_> {
         let live = live.services.get(name);
         let customized =
             |it: &Service| it.annotations().get(services::CUSTOMIZATION_HASH_ANNOTATION).cloned();
-        let wanted =
+        let rendered =
             service["metadata"]["annotations"][services::CUSTOMIZATION_HASH_ANNOTATION].as_str();
-        if let Some(live) = live.filter(|it| customized(it).as_deref() != wanted) {
+        if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {
             // Drift detection does not see settings that the user removed from the spec, so force an apply.
             self.apply_if_current(Some(live), service, basis).await?;
             return Ok(false);
         }
-        let says_all = self.apply_if_drifted(live, service, basis).await?;
-        match live.filter(|_| says_all && basis.strangers.is_empty()) {
+        let is_in_sync = self.apply_if_drifted(live, service, basis).await?;
+        match live.filter(|_| is_in_sync && basis.unowned.is_empty()) {
             Some(live) => self.remove_manual_additions(live, service).await,
-            None => Ok(says_all),
+            None => Ok(is_in_sync),
         }
     }
 
@@ -203,12 +199,10 @@ impl Executor<'_> {
         live: &LiveObjects,
         basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
-        let Some(known) = &live.policy else {
-            return Ok(true);
-        };
+        let Some(known) = &live.policy else { return Ok(true) };
         if let Some(options) = &self.desired.network_policy {
-            let wanted = resources::network_policy::network_policy(self.desired, options);
-            return self.apply_if_drifted(known.as_ref(), &wanted, basis).await;
+            let rendered = resources::network_policy::network_policy(self.desired, options);
+            return self.apply_if_drifted(known.as_ref(), &rendered, basis).await;
         }
         let uid = &self.desired.identity.uid;
         let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
@@ -217,8 +211,8 @@ impl Executor<'_> {
         if !self.may_write(basis).await? {
             return Ok(false);
         }
-        let (uid, revision) = (ours.uid().unwrap_or_default(), ours.resource_version());
-        let seen = ObservedVersion::new(&uid, revision.as_ref());
+        let (uid, version) = (ours.uid().unwrap_or_default(), ours.resource_version());
+        let seen = ObservedVersion::new(&uid, version.as_ref());
         let deleted =
             self.delete_if_unchanged::<NetworkPolicy>(ours.name_any(), seen, "the NetworkPolicy");
         deleted.await.map(|it| it.is_ok())
@@ -229,7 +223,7 @@ impl Executor<'_> {
     /// A stale cache may show a cluster that is not yet bootstrapped, so a member that lost its data could bootstrap an
     /// empty one. It may also show removed members, and pods would be created for them.
     async fn is_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
-        if basis.is_told {
+        if basis.is_from_etcd {
             return Ok(true);
         }
         let ask = || async {
@@ -266,20 +260,20 @@ impl Executor<'_> {
             return self.scale_stateful_set(set, replicas, basis).await;
         }
         let size = &self.desired.storage_size;
-        let mut wanted = stateful_set::stateful_set(self.desired, replicas, size);
+        let mut rendered = stateful_set::stateful_set(self.desired, replicas, size);
         if let Some(template) = claim_template(live) {
-            wanted["spec"]["volumeClaimTemplates"] = json!([template]);
+            rendered["spec"]["volumeClaimTemplates"] = json!([template]);
         }
         // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
         if set.is_none() && !self.live_spec_matches().await? {
             return Ok(false);
         }
-        let as_is = self.apply_if_drifted(set, &wanted, basis).await?;
+        let as_is = self.apply_if_drifted(set, &rendered, basis).await?;
         if let Some(set) = set.filter(|_| !as_is) {
-            self.record_removed_node_selectors(set, &wanted);
+            self.record_removed_node_selectors(set, &rendered);
         }
-        match set.filter(|_| as_is && basis.strangers.is_empty()) {
-            Some(set) => self.remove_manual_additions(set, &wanted).await,
+        match set.filter(|_| as_is && basis.unowned.is_empty()) {
+            Some(set) => self.remove_manual_additions(set, &rendered).await,
             None => Ok(as_is),
         }
     }
@@ -308,9 +302,8 @@ impl Executor<'_> {
         if let Some(note) = note {
             change["metadata"]["annotations"] = json!({LAST_VALID_SPEC_ANNOTATION: note});
         }
-        self.strategic_patch::<StatefulSet>(set.name_any(), change, "the StatefulSet")
-            .await
-            .map(|_| false)
+        let scaled = self.strategic_patch::<StatefulSet>(set.name_any(), change, "the StatefulSet");
+        scaled.await.map(|_| false)
     }
 
     fn is_claim_template_too_small(&self, live: &LiveObjects) -> bool {
@@ -322,9 +315,9 @@ impl Executor<'_> {
     /// database. PVCs do not shrink with the spec.
     fn new_volume_size<'a>(
         &'a self,
-        others: impl Iterator<Item = &'a PersistentVolumeClaim>,
+        existing: impl Iterator<Item = &'a PersistentVolumeClaim>,
     ) -> &'a Quantity {
-        let sizes = others.filter_map(observe::minimum_size);
+        let sizes = existing.filter_map(observe::minimum_size);
         sizes.fold(&self.desired.storage_size, quantity::larger)
     }
 
@@ -350,9 +343,9 @@ impl Executor<'_> {
             claim_template(live).and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
         let class = claim_template(live).map(|_| &class);
         let size = self.new_volume_size(live.claims.values());
-        let made = missing.into_iter();
-        let made = made.map(|name| self.create_pvc(name, class, size));
-        try_join_all(made).await.map(drop)
+        try_join_all(missing.into_iter().map(|name| self.create_pvc(name, class, size)))
+            .await
+            .map(drop)
     }
 
     /// Creates a PVC unless it exists, and returns whether it was created. `class` is the existing PVCs' StorageClass,
@@ -367,8 +360,17 @@ impl Executor<'_> {
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
         }
-        let made = create_from_json::<PersistentVolumeClaim>(&self.namespaced_api(), claim).await;
-        made.map_err(|source| write_failed("create", "PersistentVolumeClaim", name, source))
+        self.create_object::<PersistentVolumeClaim>(name, claim).await
+    }
+
+    /// Creates an object unless it exists, and returns whether it was created.
+    pub(super) async fn create_object<K: Namespaced>(
+        &self,
+        name: String,
+        object: Value,
+    ) -> Result<bool, WriteFailed> {
+        let created = create_from_json::<K>(&self.namespaced_api(), object).await;
+        created.map_err(|source| write_failed("create", &K::kind(&()), name, source))
     }
 
     /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
@@ -406,21 +408,22 @@ impl Executor<'_> {
             let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
             let is_marked = stateful_set::has_desired_metadata(claim, &self.desired.claims);
             let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
-            let going = claim.metadata.deletion_timestamp.is_some();
-            let said = claim.annotations().get(MEMBER_ANNOTATION).cloned();
-            let member = data_of(claim).or_else(|| said.clone());
-            let as_is = is_owned == delete && is_marked && member == said;
+            let terminating = claim.metadata.deletion_timestamp.is_some();
+            let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
+            let member = data_of(claim).or_else(|| recorded.clone());
+            let as_is = is_owned == delete && is_marked && member == recorded;
             // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
-            if as_is || may_wait || going || is_left_alone || !self.is_spec_current().await? {
+            if as_is || may_wait || terminating || is_left_alone || !self.is_spec_current().await? {
                 continue;
             }
             let written = if is_owned && !delete {
                 self.remove_owner_reference(claim).await
             } else {
                 let name = identity.pvc_name(*ordinal);
-                let wanted = stateful_set::claim_ownership(self.desired, &name, member.as_deref());
-                self.server_side_apply(Some(claim), &wanted).await
+                let rendered =
+                    stateful_set::claim_ownership(self.desired, &name, member.as_deref());
+                self.server_side_apply(Some(claim), &rendered).await
             };
             match written {
                 Err(failed) if failed.non_transient_error().is_some() => {
@@ -440,11 +443,11 @@ impl Executor<'_> {
     ) -> Result<(), WriteFailed> {
         let uid = &self.desired.identity.uid;
         let owners = claim.owner_references().iter();
-        let others: Vec<_> = owners.filter(|owner| owner.uid != *uid).collect();
+        let remaining: Vec<_> = owners.filter(|owner| owner.uid != *uid).collect();
         let change = json!({"metadata": {
             "uid": claim.uid(),
             "resourceVersion": claim.resource_version(),
-            "ownerReferences": others,
+            "ownerReferences": remaining,
         }});
         let (name, what) = (claim.name_any(), "the volume claim");
         self.patch_if_unchanged::<PersistentVolumeClaim>(name, Patch::Merge, change, what)
@@ -452,31 +455,28 @@ impl Executor<'_> {
             .map(drop)
     }
 
-    /// Applies `wanted` if the live object has drifted from it. Returns `true` if no write was needed.
-    async fn apply_if_drifted<K>(
+    /// Applies `rendered` if the live object has drifted from it. Returns `true` if no write was needed.
+    async fn apply_if_drifted<K: Namespaced>(
         &self,
         live: Option<&K>,
-        wanted: &Value,
+        rendered: &Value,
         basis: &MembershipSource<'_>,
-    ) -> Result<bool, WriteFailed>
-    where
-        K: Namespaced,
-    {
-        let name = &wanted["metadata"]["name"];
-        let mut strangers = basis.strangers.iter();
-        if strangers.any(|it| it.kind == K::kind(&()) && *name == it.name) {
+    ) -> Result<bool, WriteFailed> {
+        let name = &rendered["metadata"]["name"];
+        let mut unowned = basis.unowned.iter();
+        if unowned.any(|it| it.kind == K::kind(&()) && *name == it.name) {
             return Ok(true);
         }
         // Ignore list items added by other field managers, because an apply never removes them.
-        let says_all = |live: &K| {
+        let is_in_sync = |live: &K| {
             let live = json!(live);
-            drift::is_in_sync(&live, wanted)
-                || drift::is_in_sync(&drift::without_added_items(&live, wanted), wanted)
+            drift::is_in_sync(&live, rendered)
+                || drift::is_in_sync(&drift::without_added_items(&live, rendered), rendered)
         };
-        if live.is_some_and(says_all) {
+        if live.is_some_and(is_in_sync) {
             return Ok(true);
         }
-        self.apply_if_current(live, wanted, basis).await?;
+        self.apply_if_current(live, rendered, basis).await?;
         Ok(false)
     }
 
@@ -484,49 +484,43 @@ impl Executor<'_> {
         Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
     }
 
-    async fn apply_if_current<K>(
+    async fn apply_if_current<K: Namespaced>(
         &self,
         live: Option<&K>,
-        wanted: &Value,
+        rendered: &Value,
         basis: &MembershipSource<'_>,
-    ) -> Result<(), WriteFailed>
-    where
-        K: Namespaced,
-    {
+    ) -> Result<(), WriteFailed> {
         if self.may_write(basis).await? {
-            self.server_side_apply(live, wanted).await?;
+            self.server_side_apply(live, rendered).await?;
         }
         Ok(())
     }
 
     /// Performs a server-side apply, unless the same one was just made and the cache has not caught up. An observed
     /// object that has since been deleted is not recreated, because its cluster may be gone too.
-    async fn server_side_apply<K>(
+    async fn server_side_apply<K: Namespaced>(
         &self,
         live: Option<&K>,
-        wanted: &Value,
-    ) -> Result<(), WriteFailed>
-    where
-        K: Namespaced,
-    {
-        let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
+        rendered: &Value,
+    ) -> Result<(), WriteFailed> {
+        let name = rendered["metadata"]["name"].as_str().unwrap_or_default();
         let object = format!("{} {name}", K::kind(&()));
         let seen = live.and_then(ResourceExt::resource_version);
-        if self.memory.is_already_applied(self.cluster, &object, wanted, seen.as_deref()) {
+        if self.memory.is_already_applied(self.cluster, &object, rendered, seen.as_deref()) {
             return Ok(());
         }
         let params = PatchParams::apply(FIELD_MANAGER).force();
-        let mut to_this_one = wanted.clone();
+        let mut with_uid = rendered.clone();
         if let Some(uid) = live.and_then(ResourceExt::uid) {
-            to_this_one["metadata"]["uid"] = json!(uid);
+            with_uid["metadata"]["uid"] = json!(uid);
         }
-        let patch = Patch::Apply(to_this_one);
+        let patch = Patch::Apply(with_uid);
         let mut applied = self.namespaced_api::<K>().patch(name, &params, &patch).await;
         if let (Err(kube::Error::Api(status)), Some(live)) = (&applied, live)
             && status.code == 422
             && status.message.contains("Duplicate value")
         {
-            applied = self.replace_ports(live, wanted).await;
+            applied = self.replace_ports(live, rendered).await;
         }
         if let Err(kube::Error::Api(status)) = &applied
             && status.code == 409
@@ -535,7 +529,7 @@ impl Executor<'_> {
             return Ok(());
         }
         applied.map_err(|source| write_failed("apply", &K::kind(&()), name.to_owned(), source))?;
-        self.memory.record_applied(self.cluster, object, wanted, seen);
+        self.memory.record_applied(self.cluster, object, rendered, seen);
         Ok(())
     }
 }

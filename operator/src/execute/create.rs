@@ -3,15 +3,13 @@
 //! Invariants: an existing object is left unchanged. Only `AlreadyExists` means that it exists: Kubernetes also returns
 //! 409 when concurrent creates conflict on a ResourceQuota, and then nothing was created.
 
-use std::fmt::Debug;
-
 use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use kube::{Api, api::PostParams};
-use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::{
     error::permanent_rejection,
+    k8s::object::Namespaced,
     resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
 };
 
@@ -20,10 +18,10 @@ use crate::{
 ///
 /// # Errors
 /// Any API error other than `AlreadyExists`.
-pub(crate) async fn create_if_missing<K>(objects: &Api<K>, object: &K) -> kube::Result<bool>
-where
-    K: Clone + Debug + DeserializeOwned + Serialize,
-{
+pub(crate) async fn create_if_missing<K: Namespaced>(
+    objects: &Api<K>,
+    object: &K,
+) -> kube::Result<bool> {
     let params =
         PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
     match objects.create(&params, object).await {
@@ -34,22 +32,16 @@ where
 }
 
 /// Like [`create_if_missing`], for an object rendered as JSON.
-///
-/// # Errors
-/// As for [`create_if_missing`].
-pub(crate) async fn create_from_json<K>(objects: &Api<K>, object: Value) -> kube::Result<bool>
-where
-    K: Clone + Debug + DeserializeOwned + Serialize,
-{
+pub(crate) async fn create_from_json<K: Namespaced>(
+    objects: &Api<K>,
+    object: Value,
+) -> kube::Result<bool> {
     let object = serde_json::from_value(object).map_err(kube::Error::SerdeError)?;
     create_if_missing(objects, &object).await
 }
 
 /// Creates an agent pod unless it exists. If the pod is rejected, retries without the CPU and memory requests that
 /// `members` does not set.
-///
-/// # Errors
-/// As for [`create_if_missing`].
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,

@@ -45,42 +45,37 @@ fn pod_spec_or_ports(object: &Value) -> Value {
 }
 
 impl Executor<'_> {
-    /// Removes manual additions from an object that otherwise matches `wanted`. Returns `true` if there is nothing to
+    /// Removes manual additions from an object that otherwise matches `desired`. Returns `true` if there is nothing to
     /// remove, or if a webhook adds them back.
-    pub(super) async fn remove_manual_additions<K>(
+    pub(super) async fn remove_manual_additions<K: Namespaced>(
         &self,
         live: &K,
-        wanted: &Value,
-    ) -> Result<bool, WriteFailed>
-    where
-        K: Namespaced,
-    {
+        desired: &Value,
+    ) -> Result<bool, WriteFailed> {
         let has = pod_spec_or_ports(&json!(live));
-        let (name, revision) = (live.name_any(), live.resource_version().unwrap_or_default());
+        let (name, version) = (live.name_any(), live.resource_version().unwrap_or_default());
         let object = format!("{} {name}", K::kind(&()));
-        if !has_extra_fields(&has, &pod_spec_or_ports(wanted))
+        if !has_extra_fields(&has, &pod_spec_or_ports(desired))
             || self.memory.is_added_by_webhook(self.cluster, &object, &has)
-            || self.is_superseded::<K>(&name, &revision)
+            || self.is_superseded::<K>(&name, &version)
         {
             return Ok(true);
         }
         let Some(usual) =
-            self.dry_run_create::<K>(wanted).await.map(|made| pod_spec_or_ports(&made))
+            self.dry_run_create::<K>(desired).await.map(|made| pod_spec_or_ports(&made))
         else {
             return Ok(true);
         };
-        let is_template = !wanted["spec"]["template"].is_null();
+        let is_template = !desired["spec"]["template"].is_null();
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without = if is_template { without_additions } else { drift::without_added_items };
-        let Some(change) = merge_patch(&has, &without(&has, &usual)) else {
-            return Ok(true);
-        };
+        let Some(change) = merge_patch(&has, &without(&has, &usual)) else { return Ok(true) };
         if !self.is_spec_current().await? {
             return Ok(false);
         }
         let change = if is_template { json!({"template": {"spec": change}}) } else { change };
         let change = json!({
-            "metadata": {"uid": live.uid(), "resourceVersion": revision},
+            "metadata": {"uid": live.uid(), "resourceVersion": version},
             "spec": change,
         });
         let Ok(patched) =
@@ -91,21 +86,22 @@ impl Executor<'_> {
         let patched = pod_spec_or_ports(&json!(patched));
         self.record_removed_fields(&has, &patched, is_template);
         // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
-        let is_by_rule = without(&patched, &usual) != patched;
-        if is_by_rule {
+        let is_from_webhook = without(&patched, &usual) != patched;
+        if is_from_webhook {
             self.memory.record_webhook_additions(self.cluster, object, &patched);
         }
-        Ok(is_by_rule)
+        Ok(is_from_webhook)
     }
 
     /// Replaces the Service's ports or the template's containers with a merge patch. Needed after a port number was
     /// edited manually: an apply would keep that port and be rejected for its duplicate name.
-    pub(super) async fn replace_ports<K>(&self, live: &K, wanted: &Value) -> kube::Result<K>
-    where
-        K: Namespaced,
-    {
-        let change = match &wanted["spec"]["template"]["spec"]["containers"] {
-            Value::Null => json!({"ports": wanted["spec"]["ports"]}),
+    pub(super) async fn replace_ports<K: Namespaced>(
+        &self,
+        live: &K,
+        desired: &Value,
+    ) -> kube::Result<K> {
+        let change = match &desired["spec"]["template"]["spec"]["containers"] {
+            Value::Null => json!({"ports": desired["spec"]["ports"]}),
             containers => json!({"template": {"spec": {"containers": containers}}}),
         };
         let patch = Patch::Merge(json!({"metadata": {"uid": live.uid()}, "spec": change}));
@@ -115,16 +111,16 @@ impl Executor<'_> {
 
     /// Records the `nodeSelector` keys that an apply removes, since it replaces the whole map. If the template hash is
     /// unchanged, those keys were added manually.
-    pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, wanted: &Value) {
+    pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
             let annotations = &set["spec"]["template"]["metadata"]["annotations"];
             annotations[TEMPLATE_HASH_ANNOTATION].clone()
         };
-        if hash(&live) == hash(wanted) {
+        if hash(&live) == hash(desired) {
             let nodes =
                 |set: &Value| json!({"nodeSelector": pod_spec_or_ports(set)["nodeSelector"]});
-            self.record_removed_fields(&nodes(&live), &nodes(wanted), true);
+            self.record_removed_fields(&nodes(&live), &nodes(desired), true);
         }
     }
 
@@ -138,8 +134,8 @@ impl Executor<'_> {
     }
 
     /// Returns the object as the API server would create it, using a dry run. `None` if the request fails.
-    async fn dry_run_create<K: Namespaced>(&self, wanted: &Value) -> Option<Value> {
-        let mut another = wanted.clone();
+    async fn dry_run_create<K: Namespaced>(&self, desired: &Value) -> Option<Value> {
+        let mut another = desired.clone();
         let metadata = another["metadata"].as_object_mut()?;
         let name = metadata.remove("name")?;
         metadata.insert("generateName".to_owned(), name);
@@ -150,19 +146,18 @@ impl Executor<'_> {
     }
 }
 
-/// Whether `has` contains fields or list items that are neither in `wanted` nor known defaults.
-fn has_extra_fields(has: &Value, wanted: &Value) -> bool {
-    match (has, wanted) {
-        (Value::Object(has), Value::Object(wanted)) => has.iter().any(|(key, value)| match wanted
-            .get(key)
-            .filter(|wanted| !wanted.is_null())
-        {
-            Some(wanted) => has_extra_fields(value, wanted),
-            None => !is_default(key, value),
-        }),
-        (Value::Array(has), Value::Array(wanted)) => {
-            let mut pairs = has.iter().zip(wanted);
-            has.len() > wanted.len() || pairs.any(|(has, wanted)| has_extra_fields(has, wanted))
+/// Whether `has` contains fields or list items that are neither in `desired` nor known defaults.
+fn has_extra_fields(has: &Value, desired: &Value) -> bool {
+    match (has, desired) {
+        (Value::Object(has), Value::Object(desired)) => {
+            has.iter().any(|(key, value)| match desired.get(key) {
+                None | Some(Value::Null) => !is_default(key, value),
+                Some(desired) => has_extra_fields(value, desired),
+            })
+        }
+        (Value::Array(has), Value::Array(desired)) => {
+            let mut pairs = has.iter().zip(desired);
+            has.len() > desired.len() || pairs.any(|(has, desired)| has_extra_fields(has, desired))
         }
         _ => false,
     }
@@ -254,12 +249,12 @@ mod tests {
 
     #[test]
     fn manual_additions_are_removed_and_server_additions_kept() {
-        let wanted = json!({"containers": [{"name": "etcd"}]});
+        let desired = json!({"containers": [{"name": "etcd"}]});
         let usual = json!({
             "containers": [{"name": "etcd", "imagePullPolicy": "IfNotPresent"}, {"name": "proxy"}],
             "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
         });
-        assert!(has_extra_fields(&usual, &wanted), "fields added by a webhook count as extra");
+        assert!(has_extra_fields(&usual, &desired), "fields added by a webhook count as extra");
         assert_eq!(merge_patch(&usual, &without_additions(&usual, &usual)), None);
         let mut edited = usual.clone();
         edited["hostNetwork"] = json!(true);
@@ -281,14 +276,14 @@ mod tests {
 
     #[test]
     fn known_defaults_need_no_dry_run() {
-        let wanted = json!({"containers": [{"name": "etcd"}], "volumes": null});
+        let desired = json!({"containers": [{"name": "etcd"}], "volumes": null});
         let mut has = json!({
             "containers": [{"name": "etcd", "terminationMessagePath": "/dev/termination-log"}],
             "restartPolicy": "Always", "schedulerName": "default-scheduler",
         });
-        assert!(!has_extra_fields(&has, &wanted));
+        assert!(!has_extra_fields(&has, &desired));
         has["schedulerName"] = json!("mine");
-        assert!(has_extra_fields(&has, &wanted));
+        assert!(has_extra_fields(&has, &desired));
     }
 
     #[test]

@@ -24,7 +24,7 @@ mod write;
 
 use std::collections::BTreeMap;
 
-use kube::{Api, Resource};
+use kube::Api;
 use tokio::{sync::OnceCell, time::Instant};
 
 pub(crate) use backup::tasks::{TaskResult, state_after_tasks};
@@ -38,12 +38,15 @@ use crate::{
     api::{EtcdCluster, SpecVersion},
     backend::Backend,
     etcd::MemberClient,
-    k8s::lease_guard::LeaseGuard,
+    k8s::{lease_guard::LeaseGuard, object::Namespaced},
     memory::ReconcileMemory,
     observe::{ConnectionPool, Observed},
     plan::{Action, Plan},
     validate::Desired,
 };
+
+/// The result of a step: done, deferred, or a failed Kubernetes request.
+type StepResult = Result<Result<(), DeferReason>, WriteFailed>;
 
 fn write_failed(verb: &'static str, kind: &str, name: String, source: kube::Error) -> WriteFailed {
     WriteFailed { verb, kind: kind.to_owned(), name, source }
@@ -53,13 +56,11 @@ fn write_failed(verb: &'static str, kind: &str, name: String, source: kube::Erro
 pub struct Executor<'a> {
     /// The Kubernetes client, etcd dialer and clock.
     pub backend: &'a Backend,
-    /// Open connections to members.
     pub connections: &'a ConnectionPool,
     /// In-memory state that is kept between reconciles.
     pub memory: &'a ReconcileMemory,
     /// The EtcdCluster as read for this reconcile.
     pub cluster: &'a EtcdCluster,
-    /// The desired state, derived from the spec.
     pub desired: &'a Desired,
     /// Cached result of [`Executor::is_spec_current`].
     pub latest: &'a OnceCell<bool>,
@@ -85,9 +86,7 @@ impl Executor<'_> {
         plan: &Plan,
         observed: &Observed,
     ) -> Result<Outcome, WriteFailed> {
-        let Some(action) = plan.action.clone() else {
-            return Ok(Outcome::Nothing);
-        };
+        let Some(action) = plan.action.clone() else { return Ok(Outcome::Nothing) };
         if !self.is_spec_current().await? {
             let why = DeferReason::Stale("the EtcdCluster");
             return Ok(Outcome::NotNow { action, why });
@@ -103,30 +102,24 @@ impl Executor<'_> {
             }
             Action::RestartPod { ordinal, uid, why } => {
                 let pod = pod(ordinal, uid);
-                let questions = action.preconditions(observed);
-                match self.check_preconditions(questions, Instant::now(), observed).await? {
+                let checks = action.preconditions(observed);
+                match self.check_preconditions(checks, Instant::now(), observed).await? {
                     Ok(()) => self.restart_pod(*ordinal, pod, *why, plan, observed).await?,
                     Err(why) => Err(why),
                 }
             }
             Action::GrowVolume { ordinal, uid, size } => {
-                let claim = claim(ordinal, uid);
-                self.expand_volume(*ordinal, claim, size).await?
+                self.expand_volume(*ordinal, claim(ordinal, uid), size).await?
             }
             Action::UpdateImage { ordinal, uid } => {
-                self.update_image(
-                    *ordinal,
-                    pod(ordinal, uid),
-                    observed.template_image(self.desired),
-                )
-                .await?
+                let image = observed.template_image(self.desired);
+                self.update_image(*ordinal, pod(ordinal, uid), image).await?
             }
             Action::WakeKubelet { ordinal, uid } => {
                 self.resync_pod(*ordinal, pod(ordinal, uid)).await?
             }
             Action::KeepVolume { ordinal, uid, volume } => {
-                let claim = claim(ordinal, uid);
-                self.retain_volume(*ordinal, claim, volume).await?
+                self.retain_volume(*ordinal, claim(ordinal, uid), volume).await?
             }
             _ => self.execute_etcd_action(&action, observed).await?,
         };
@@ -136,22 +129,17 @@ impl Executor<'_> {
         })
     }
 
-    async fn execute_etcd_action(
-        &self,
-        action: &Action,
-        observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    async fn execute_etcd_action(&self, action: &Action, observed: &Observed) -> StepResult {
         let began = Instant::now();
         let member = match self.connect_for_action(action, observed).await {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        Ok(
-            match self.check_preconditions(action.preconditions(observed), began, observed).await? {
-                Ok(()) => self.send_action_to_member(&member, action).await,
-                Err(why) => Err(why),
-            },
-        )
+        let checks = action.preconditions(observed);
+        Ok(match self.check_preconditions(checks, began, observed).await? {
+            Ok(()) => self.send_action_to_member(&member, action).await,
+            Err(why) => Err(why),
+        })
     }
 
     async fn send_action_to_member(
@@ -173,8 +161,7 @@ impl Executor<'_> {
                 member.remove(*id).await?;
             }
             Action::UpdatePeerUrl { ordinal, id, secure } => {
-                let identity = &self.desired.identity;
-                let url = identity.peer_url_with_tls(*ordinal, *secure);
+                let url = self.desired.identity.peer_url_with_tls(*ordinal, *secure);
                 member.update_peer_url(*id, &url).await?;
             }
             Action::DisarmAlarm { id } => member.disarm_corrupt_alarm(*id).await?,
@@ -205,12 +192,15 @@ impl Executor<'_> {
         self.latest.get_or_try_init(ask).await.copied()
     }
 
+    async fn read_live_cluster(&self) -> Result<Option<EtcdCluster>, WriteFailed> {
+        let name = &self.desired.identity.name;
+        let live = self.namespaced_api::<EtcdCluster>().get_opt(name).await;
+        live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))
+    }
+
     /// Reads the EtcdCluster from the API server and returns whether its spec version matches this reconcile's.
     async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
-        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
-        let live = clusters.get_opt(name).await;
-        let live =
-            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
+        let live = self.read_live_cluster().await?;
         live.iter().for_each(|live| self.memory.record_live_cluster(live));
         Ok(live.is_some_and(|live| {
             SpecVersion::from_cluster(&live) == SpecVersion::from_cluster(self.cluster)
@@ -224,15 +214,15 @@ impl Executor<'_> {
         action: &Action,
         observed: &Observed,
     ) -> Result<MemberClient, DeferReason> {
-        let may_ask = |member: u64| match action {
+        let is_eligible = |member: u64| match action {
             Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => member != *id,
             Action::Defragment { id, .. } => member == *id,
             _ => true,
         };
         let mut last = "no voter is responding".to_owned();
         let voters = observed.responding_voter_endpoints().into_iter();
-        for (door, _) in voters.filter(|(_, report)| may_ask(report.member_id)) {
-            match self.connections.connect(self.backend.etcd.as_ref(), door).await {
+        for (endpoint, _) in voters.filter(|(_, report)| is_eligible(report.member_id)) {
+            match self.connections.connect(self.backend.etcd.as_ref(), endpoint).await {
                 Ok(client) => return Ok(client),
                 Err(why) => last = why,
             }
@@ -241,10 +231,7 @@ impl Executor<'_> {
     }
 
     /// Returns the API for objects of kind `K` in the cluster's namespace.
-    pub(crate) fn namespaced_api<K>(&self) -> Api<K>
-    where
-        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
-    {
+    pub(crate) fn namespaced_api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), &self.desired.identity.namespace)
     }
 }

@@ -45,12 +45,7 @@ pub enum DeferReason {
          permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod {pod}` to \
          replace the member"
     )]
-    Unproven {
-        /// Name of the PVC.
-        claim: String,
-        /// Name of the pod that is waiting for the PVC.
-        pod: String,
-    },
+    Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.
     #[error(
         "node {0} is cordoned: the member keeps running there until the node is uncordoned or \

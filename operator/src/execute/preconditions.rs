@@ -14,7 +14,6 @@ use tokio::time::Instant;
 
 use super::{DeferReason, Executor, WriteFailed, write_failed};
 use crate::{
-    api::EtcdCluster,
     k8s::object::Namespaced,
     observe::{Observed, VolumeReachability, approved_removals, lookup_volume_topology},
     plan::{DataLoss, Precondition},
@@ -31,16 +30,16 @@ impl Executor<'_> {
     /// If an API request fails, or if the API server would reject the replacement pod.
     pub async fn check_preconditions(
         &self,
-        questions: impl IntoIterator<Item = Precondition>,
+        preconditions: impl IntoIterator<Item = Precondition>,
         since: Instant,
         observed: &Observed,
     ) -> Result<Result<(), DeferReason>, WriteFailed> {
-        let yes = |is_so: bool, what| is_so.then_some(()).ok_or(DeferReason::Stale(what));
-        for question in questions {
-            let answer = match question {
+        let require = |holds: bool, what| holds.then_some(()).ok_or(DeferReason::Stale(what));
+        for precondition in preconditions {
+            let answer = match precondition {
                 Precondition::IsTooMany(id) => self.check_scale_down(id, observed).await,
-                Precondition::IsLost(ordinal, damage) => {
-                    self.confirm_data_loss(ordinal, damage, observed).await
+                Precondition::IsLost(ordinal, loss) => {
+                    self.confirm_data_loss(ordinal, loss, observed).await
                 }
                 Precondition::IsDismissed(id) => match self.is_removal_approved(id).await? {
                     true => self.check_other_voters(since, Some(id), observed).await,
@@ -51,10 +50,10 @@ impl Executor<'_> {
                     self.check_other_voters(since, leaving, observed).await
                 }
                 Precondition::KeepsVolume(ordinal) => {
-                    yes(self.has_intact_pvc(ordinal, observed).await, "the volume claim")
+                    require(self.has_intact_pvc(ordinal, observed).await, "the volume claim")
                 }
                 Precondition::LacksClaim(ordinal) => {
-                    yes(self.lacks_usable_pvc(ordinal, observed).await?, "the volume claim")
+                    require(self.lacks_usable_pvc(ordinal, observed).await?, "the volume claim")
                 }
                 Precondition::IsOpen(node) => self.check_node_schedulable(node).await,
                 Precondition::MayBeMade(ordinal) => {
@@ -62,7 +61,7 @@ impl Executor<'_> {
                 }
                 Precondition::MayStop => self.check_all_pvcs_intact(observed).await,
                 Precondition::MakesRoom => {
-                    yes(self.is_restore_state_current(observed).await?, "the EtcdCluster")
+                    require(self.is_restore_state_current(observed).await?, "the EtcdCluster")
                 }
             };
             if answer.is_err() {
@@ -76,11 +75,8 @@ impl Executor<'_> {
     /// this process may have been paused while the user changed something.
     async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
         let ask = async || {
-            tokio::try_join!(
-                self.check_remaining_pvcs(leaving, observed),
-                self.check_spec_unchanged()
-            )
-            .map(drop)
+            let pvcs = self.check_remaining_pvcs(leaving, observed);
+            tokio::try_join!(pvcs, self.check_spec_unchanged()).map(drop)
         };
         let asked = Instant::now();
         ask().await?;
@@ -156,12 +152,12 @@ impl Executor<'_> {
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
-        damage: DataLoss,
+        loss: DataLoss,
         observed: &Observed,
     ) -> Result<(), DeferReason> {
         let identity = &self.desired.identity;
         let volume = observed.claims.get(&ordinal).and_then(|it| it.volume.as_ref());
-        if let (DataLoss::VolumeUnreachable, Some(volume)) = (damage, volume)
+        if let (DataLoss::VolumeUnreachable, Some(volume)) = (loss, volume)
             && lookup_volume_topology(&self.backend.kube, volume).await != VolumeReachability::Gone
         {
             return Err(DeferReason::Unproven {
@@ -171,21 +167,19 @@ impl Executor<'_> {
         }
         let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
         let (name, pod) = (identity.member(ordinal), observed.pods.get(&ordinal));
-        let revision = pod.filter(|_| matches!(damage, DataLoss::Said(_) | DataLoss::NewerFormat));
-        let revision = revision.map(|pod| pod.revision.as_str());
+        let version = pod.filter(|_| matches!(loss, DataLoss::Said(_) | DataLoss::NewerFormat));
+        let version = version.map(|pod| pod.revision.as_str());
         let uid = pod.map(|pod| pod.uid.clone());
-        if !self.is_object_unchanged::<Pod>(&name, uid, revision).await {
+        if !self.is_object_unchanged::<Pod>(&name, uid, version).await {
             return Err(DeferReason::Stale("the pod"));
         }
         let is_pending = observed.claims.get(&ordinal).is_some_and(|it| !it.has_volume());
-        let rests_on_absence = claim.is_none() || (is_pending && damage == DataLoss::VolumeGoing);
+        let rests_on_absence = claim.is_none() || (is_pending && loss == DataLoss::VolumeGoing);
         if rests_on_absence && !self.lacks_usable_pvc(ordinal, observed).await.unwrap_or(false) {
             return Err(DeferReason::Stale("the volume claim"));
         }
-        if !self
-            .is_object_unchanged::<PersistentVolumeClaim>(&identity.pvc_name(ordinal), claim, None)
-            .await
-        {
+        let name = identity.pvc_name(ordinal);
+        if !self.is_object_unchanged::<PersistentVolumeClaim>(&name, claim, None).await {
             return Err(DeferReason::Stale("the volume claim"));
         }
         Ok(())
@@ -203,10 +197,10 @@ impl Executor<'_> {
             return Ok(());
         }
         let voters = observed.responding_voter_endpoints().into_iter();
-        let others = voters.filter(|(_, report)| Some(report.member_id) != leaving);
-        let asked = others.map(async |(door, _)| {
+        let staying = voters.filter(|(_, report)| Some(report.member_id) != leaving);
+        let asked = staying.map(async |(endpoint, _)| {
             let dial = self.backend.etcd.as_ref();
-            let member = self.connections.connect(dial, door).await.ok()?;
+            let member = self.connections.connect(dial, endpoint).await.ok()?;
             member.member_report().await.ok()?.leader
         });
         if join_all(asked).await.iter().all(Option::is_some) {
@@ -217,29 +211,21 @@ impl Executor<'_> {
 
     /// Whether the live `remove-members` annotation still lists this external member.
     async fn is_removal_approved(&self, id: u64) -> Result<bool, WriteFailed> {
-        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
-        let live = clusters.get_opt(name).await;
-        let live =
-            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
+        let live = self.read_live_cluster().await?;
         let live = live.filter(|it| it.metadata.uid == self.cluster.metadata.uid);
         Ok(live.is_some_and(|it| approved_removals(&it).contains(&id)))
     }
 
-    pub(super) async fn is_object_unchanged<K>(
+    pub(super) async fn is_object_unchanged<K: Namespaced>(
         &self,
         name: &str,
         uid: Option<String>,
-        revision: Option<&str>,
-    ) -> bool
-    where
-        K: Namespaced,
-    {
-        let Ok(live) = self.namespaced_api::<K>().get_opt(name).await else {
-            return false;
-        };
+        version: Option<&str>,
+    ) -> bool {
+        let Ok(live) = self.namespaced_api::<K>().get_opt(name).await else { return false };
         let now = live.as_ref().and_then(ResourceExt::resource_version);
         live.and_then(|live| live.uid()) == uid
-            && revision.is_none_or(|seen| now.as_deref() == Some(seen))
+            && version.is_none_or(|seen| now.as_deref() == Some(seen))
     }
 
     /// Checks that the node is not cordoned. Passes if the node cannot be read, for example without RBAC permission.
@@ -253,9 +239,7 @@ impl Executor<'_> {
 
     /// Whether the member's observed PVC still exists and is not being deleted, so that its data outlives the pod.
     async fn has_intact_pvc(&self, ordinal: u32, observed: &Observed) -> bool {
-        let Some(seen) = observed.claims.get(&ordinal) else {
-            return true;
-        };
+        let Some(seen) = observed.claims.get(&ordinal) else { return true };
         let claims = self.namespaced_api::<PersistentVolumeClaim>();
         let live = claims.get_opt(&self.desired.identity.pvc_name(ordinal)).await;
         live.ok().flatten().is_some_and(|live| is_same_live_pvc(&live, &seen.uid))

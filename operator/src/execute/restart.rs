@@ -11,7 +11,7 @@ use k8s_openapi::{
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
 
-use super::{DeferReason, Executor, ObservedVersion, WriteFailed, write_failed};
+use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, write_failed};
 use crate::{
     observe::{Observed, admission_rejection},
     plan::{Plan, RestartReason, quorum},
@@ -34,7 +34,7 @@ impl Executor<'_> {
         why: RestartReason,
         plan: &Plan,
         observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    ) -> StepResult {
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
         if why.can_wait()
             && serves
@@ -55,16 +55,14 @@ impl Executor<'_> {
         ordinal: u32,
         observed: &Observed,
     ) -> Result<(), WriteFailed> {
-        let wanted = Some(&self.desired.template_hash);
+        let template = Some(&self.desired.template_hash);
         let mut pods = observed.pods.values();
-        if pods.any(|pod| pod.template.as_ref() == wanted) {
+        if pods.any(|pod| pod.template.as_ref() == template) {
             return Ok(());
         }
         let (identity, kube) = (&self.desired.identity, &self.backend.kube);
         let sets: Api<StatefulSet> = self.namespaced_api();
-        let Ok(Some(set)) = sets.get_opt(&identity.name).await else {
-            return Ok(());
-        };
+        let Ok(Some(set)) = sets.get_opt(&identity.name).await else { return Ok(()) };
         let answer = admission_rejection(kube, identity, &set, ordinal, true).await;
         match answer.filter(|answer| !answer.message.contains("exceeded quota")) {
             Some(answer) => {
@@ -86,7 +84,7 @@ impl Executor<'_> {
         // Check the pod first. The API server charges an eviction to the budget before it checks preconditions, and
         // refunds a failed one only after two minutes.
         let uid = Some(seen.uid.to_owned());
-        if !self.is_object_unchanged::<Pod>(&name, uid, Some(seen.revision)).await {
+        if !self.is_object_unchanged::<Pod>(&name, uid, Some(seen.version)).await {
             return Ok(Some(Err(DeferReason::Stale("the pod"))));
         }
         let eviction = json!({
@@ -116,27 +114,20 @@ impl Executor<'_> {
         ordinal: u32,
         seen: ObservedVersion<'_>,
         image: &str,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    ) -> StepResult {
         let name = self.desired.identity.member(ordinal);
-        let change = pod::image_patch(seen.uid, seen.revision, image);
+        let change = pod::image_patch(seen.uid, seen.version, image);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
-    pub(super) async fn resync_pod(
-        &self,
-        ordinal: u32,
-        seen: ObservedVersion<'_>,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    pub(super) async fn resync_pod(&self, ordinal: u32, seen: ObservedVersion<'_>) -> StepResult {
         let name = self.desired.identity.member(ordinal);
-        let change = pod::resync_patch(seen.uid, seen.revision);
+        let change = pod::resync_patch(seen.uid, seen.version);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
     /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures it
     /// backs off for up to 1000 s, and does not notice a deleted PVC or a raised quota.
-    ///
-    /// # Errors
-    /// [`WriteFailed`].
     pub async fn resync_stateful_set(
         &self,
         set: &StatefulSet,

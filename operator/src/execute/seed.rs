@@ -5,9 +5,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::{
-    Executor, WriteFailed, create_from_json, write::delete_with_grace_period, write_failed,
-};
+use super::{Executor, WriteFailed, write::delete_with_grace_period, write_failed};
 use crate::{
     observe::Observed,
     plan::{SeedDeletion, SeedStep},
@@ -26,7 +24,6 @@ use crate::{
 const GRACE_SECONDS: u32 = 1;
 
 impl Executor<'_> {
-    /// Carries out one step of the bootstrap.
     pub(crate) async fn execute_seed_step(
         &self,
         step: &SeedStep,
@@ -52,10 +49,7 @@ impl Executor<'_> {
             SeedStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
                 let change = limit_patch(self.desired, &claim.uid, &claim.revision, *members);
-                let name = self.desired.identity.pvc_name(0);
-                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
-                    .await
-                    .map(drop)
+                self.patch_claim(0, change).await.map(drop)
             }
             SeedStep::Delete { pods, how } => {
                 let deletions =
@@ -80,17 +74,12 @@ impl Executor<'_> {
                 let mut claim = owned_claim(desired, name.clone(), &desired.storage_size);
                 claim["metadata"]["annotations"][FIRST_SEED_ANNOTATION] =
                     json!(first_seed_value(desired));
-                let created =
-                    create_from_json::<PersistentVolumeClaim>(&self.namespaced_api(), claim).await;
-                created
-                    .map(drop)
-                    .map_err(|it| write_failed("create", "PersistentVolumeClaim", name, it))
+                self.create_object::<PersistentVolumeClaim>(name, claim).await.map(drop)
             }
             Some(claim) => {
                 let pod = seed_pod(desired, cluster, ordinal, &claim.uid);
                 let name = seed_pod_name(&desired.identity, ordinal);
-                let created = create_from_json::<Pod>(&self.namespaced_api(), pod).await;
-                created.map(drop).map_err(|source| write_failed("create", "Pod", name, source))
+                self.create_object::<Pod>(name, pod).await.map(drop)
             }
         }
     }

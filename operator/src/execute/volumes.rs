@@ -8,17 +8,20 @@ use kube::{
     Api,
     api::{Patch, PatchParams},
 };
+use serde_json::Value;
 
-use super::{DeferReason, Executor, ObservedVersion, WriteFailed, write_failed};
+use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, write_failed};
 use crate::resources::{FIELD_MANAGER, stateful_set};
 
 impl Executor<'_> {
+    /// Patches a member's PVC. `change` must contain the observed UID and `resourceVersion`.
+    pub(super) async fn patch_claim(&self, ordinal: u32, change: Value) -> StepResult {
+        let name = self.desired.identity.pvc_name(ordinal);
+        self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim").await
+    }
+
     /// Deletes a member's PVC. Kubernetes keeps it until the last pod that uses it is gone.
-    pub(super) async fn delete_claim(
-        &self,
-        ordinal: u32,
-        seen: ObservedVersion<'_>,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    pub(super) async fn delete_claim(&self, ordinal: u32, seen: ObservedVersion<'_>) -> StepResult {
         let name = self.desired.identity.pvc_name(ordinal);
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the volume claim").await
     }
@@ -30,7 +33,7 @@ impl Executor<'_> {
         ordinal: u32,
         seen: ObservedVersion<'_>,
         volume: &str,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    ) -> StepResult {
         let params = PatchParams::apply(FIELD_MANAGER);
         let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
         let retained = Patch::Merge(stateful_set::retain_volume_patch());
@@ -43,9 +46,8 @@ impl Executor<'_> {
                 return Err(write_failed("patch", "PersistentVolume", volume.to_owned(), source));
             }
         };
-        let name = self.desired.identity.pvc_name(ordinal);
-        let change = stateful_set::keep_claim_patch(seen.uid, seen.revision, how);
-        self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim").await
+        let change = stateful_set::keep_claim_patch(seen.uid, seen.version, how);
+        self.patch_claim(ordinal, change).await
     }
 
     /// Requests a volume expansion. If the StorageClass does not allow it, this is reported and the reconcile
@@ -55,12 +57,10 @@ impl Executor<'_> {
         ordinal: u32,
         seen: ObservedVersion<'_>,
         size: &str,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
-        let name = self.desired.identity.pvc_name(ordinal);
+    ) -> StepResult {
         let size = Quantity(size.to_owned());
-        let change = stateful_set::resize_claim_patch(seen.uid, seen.revision, &size);
-        let grown = self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim");
-        match grown.await {
+        let change = stateful_set::resize_claim_patch(seen.uid, seen.version, &size);
+        match self.patch_claim(ordinal, change).await {
             Err(WriteFailed { source: kube::Error::Api(status), .. })
                 if [403, 422].contains(&status.code) =>
             {

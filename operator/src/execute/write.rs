@@ -11,20 +11,20 @@ use kube::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{DeferReason, Executor, WriteFailed, write_failed};
+use super::{DeferReason, Executor, StepResult, WriteFailed, write_failed};
 use crate::{k8s::object::Namespaced, resources::FIELD_MANAGER};
 
 /// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]
 pub(super) struct ObservedVersion<'a> {
     pub(super) uid: &'a str,
-    pub(super) revision: &'a str,
+    pub(super) version: &'a str,
 }
 
 impl<'a> ObservedVersion<'a> {
-    pub(super) fn new(uid: &'a str, revision: Option<&'a String>) -> Self {
-        let revision = revision.map(String::as_str).unwrap_or_default();
-        Self { uid, revision }
+    pub(super) fn new(uid: &'a str, version: Option<&'a String>) -> Self {
+        let version = version.map(String::as_str).unwrap_or_default();
+        Self { uid, version }
     }
 }
 
@@ -33,34 +33,29 @@ fn has_status_code(error: &kube::Error, codes: &[u16]) -> bool {
 }
 
 /// Deletes an object with a UID precondition, so that a replacement with the same name survives.
-pub(crate) async fn delete_by_uid<K>(
+pub(crate) async fn delete_by_uid<K: Namespaced>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,
-) -> kube::Result<()>
-where
-    K: Namespaced,
-{
+) -> kube::Result<()> {
     delete_with_grace_period(objects, name, uid, None).await
 }
 
 /// Deletes the object with this UID with a grace period of zero. Used when its node is unreachable.
-pub(crate) async fn force_delete<K>(objects: &Api<K>, name: &str, uid: String) -> kube::Result<()>
-where
-    K: Namespaced,
-{
+pub(crate) async fn force_delete<K: Namespaced>(
+    objects: &Api<K>,
+    name: &str,
+    uid: String,
+) -> kube::Result<()> {
     delete_with_grace_period(objects, name, Some(uid), Some(0)).await
 }
 
-pub(super) async fn delete_with_grace_period<K>(
+pub(super) async fn delete_with_grace_period<K: Namespaced>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,
     grace_period_seconds: Option<u32>,
-) -> kube::Result<()>
-where
-    K: Namespaced,
-{
+) -> kube::Result<()> {
     let preconditions = Some(Preconditions { uid, resource_version: None });
     let params = DeleteParams { preconditions, grace_period_seconds, ..DeleteParams::default() };
     match objects.delete(name, &params).await {
@@ -71,15 +66,12 @@ where
 
 /// Applies a status to the object version named in `metadata`. The API server ignores the UID here for custom
 /// resources, and another object may have the name by now. Returns `None` if the object no longer exists.
-pub(crate) async fn write_status<K>(
+pub(crate) async fn write_status<K: Namespaced>(
     objects: &Api<K>,
     name: &str,
     metadata: Value,
     status: &(impl Serialize + Sync),
-) -> kube::Result<Option<K>>
-where
-    K: Namespaced,
-{
+) -> kube::Result<Option<K>> {
     let patch = Patch::Apply(json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
@@ -96,58 +88,43 @@ where
 
 impl Executor<'_> {
     /// Deletes an object if its UID and `resourceVersion` still match `seen`. The API server checks this atomically.
-    pub(super) async fn delete_if_unchanged<K>(
+    pub(super) async fn delete_if_unchanged<K: Namespaced>(
         &self,
         name: String,
         seen: ObservedVersion<'_>,
         what: &'static str,
-    ) -> Result<Result<(), DeferReason>, WriteFailed>
-    where
-        K: Namespaced,
-    {
-        if self.is_superseded::<K>(&name, seen.revision) {
+    ) -> StepResult {
+        if self.is_superseded::<K>(&name, seen.version) {
             return Ok(Err(DeferReason::Stale(what)));
         }
-        let params = DeleteParams {
-            preconditions: Some(Preconditions {
-                uid: Some(seen.uid.to_owned()),
-                resource_version: Some(seen.revision.to_owned()),
-            }),
-            ..DeleteParams::default()
-        };
+        let (uid, resource_version) = (Some(seen.uid.to_owned()), Some(seen.version.to_owned()));
+        let preconditions = Some(Preconditions { uid, resource_version });
+        let params = DeleteParams { preconditions, ..DeleteParams::default() };
         let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
-        self.handle_write_response("delete", name, seen.revision, deleted, what)
+        self.handle_write_response("delete", name, seen.version, deleted, what)
             .map(|it| it.map(drop))
     }
 
     /// Sends a strategic merge patch. `change` must contain the observed UID and `resourceVersion` as preconditions.
-    pub(super) async fn strategic_patch<K>(
+    pub(super) async fn strategic_patch<K: Namespaced>(
         &self,
         name: String,
         change: Value,
         what: &'static str,
-    ) -> Result<Result<(), DeferReason>, WriteFailed>
-    where
-        K: Namespaced,
-    {
+    ) -> StepResult {
         // A strategic merge patch can change one container without replacing the others.
-        self.patch_if_unchanged::<K>(name, Patch::Strategic, change, what)
-            .await
-            .map(|it| it.map(drop))
+        Ok(self.patch_if_unchanged::<K>(name, Patch::Strategic, change, what).await?.map(drop))
     }
 
     /// Sends a patch of the type `how`, with the preconditions contained in `change`, and returns the updated object.
-    pub(super) async fn patch_if_unchanged<K>(
+    pub(super) async fn patch_if_unchanged<K: Namespaced>(
         &self,
         name: String,
         how: fn(Value) -> Patch<Value>,
         change: Value,
         what: &'static str,
-    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed>
-    where
-        K: Namespaced,
-    {
+    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
         let seen = change["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
         if self.is_superseded::<K>(&name, &seen) {
             return Ok(Err(DeferReason::Stale(what)));
@@ -160,23 +137,20 @@ impl Executor<'_> {
     /// Interprets the response to a conditional write. If the object is now changed or gone, records the observed
     /// `resourceVersion` as superseded, so that a stale cache does not repeat the write.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
-    fn handle_write_response<K>(
+    fn handle_write_response<K: Namespaced>(
         &self,
         verb: &'static str,
         name: String,
-        revision: &str,
+        version: &str,
         answer: kube::Result<Option<K>>,
         what: &'static str,
-    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed>
-    where
-        K: Namespaced,
-    {
+    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
         let has_moved = answer.as_ref().is_err_and(|error| has_status_code(error, &[404, 409]));
-        let is_same = |it: &K| it.resource_version().as_deref() == Some(revision);
-        let is_as_it_was = matches!(&answer, Ok(Some(it)) if is_same(it));
-        if has_moved || answer.is_ok() && !is_as_it_was {
+        let is_same = |it: &K| it.resource_version().as_deref() == Some(version);
+        let is_unchanged = matches!(&answer, Ok(Some(it)) if is_same(it));
+        if has_moved || answer.is_ok() && !is_unchanged {
             let object = format!("{} {name}", K::kind(&()));
-            self.memory.record_superseded(self.cluster, object, revision);
+            self.memory.record_superseded(self.cluster, object, version);
         }
         match answer {
             Err(_) if has_moved => Ok(Err(DeferReason::Stale(what))),
@@ -186,8 +160,8 @@ impl Executor<'_> {
     }
 
     /// Whether this `resourceVersion` of the object is known to be superseded, which means that the cache is stale.
-    pub(super) fn is_superseded<K: Namespaced>(&self, name: &str, revision: &str) -> bool {
+    pub(super) fn is_superseded<K: Namespaced>(&self, name: &str, version: &str) -> bool {
         let object = format!("{} {name}", K::kind(&()));
-        self.memory.is_superseded(self.cluster, &object, revision)
+        self.memory.is_superseded(self.cluster, &object, version)
     }
 }

@@ -32,9 +32,7 @@ impl Executor<'_> {
         &self,
         observed: &Observed,
     ) -> kube::Result<()> {
-        let Some(pod) = self.desired_archiver_pod(observed) else {
-            return Ok(());
-        };
+        let Some(pod) = self.desired_archiver_pod(observed) else { return Ok(()) };
         let pod = with_pull_policy(pod, self.agent_pull_policy);
         let fallback = with_user_labels(&pod, self.desired);
         let pods = self.namespaced_api();
@@ -45,11 +43,8 @@ impl Executor<'_> {
         }
         if created? {
             let identity = &self.desired.identity;
-            info!(
-                cluster = identity.name,
-                pod = archiver_pod_name(identity),
-                "created the log archiver pod"
-            );
+            let pod = archiver_pod_name(identity);
+            info!(cluster = identity.name, pod, "created the log archiver pod");
         }
         Ok(())
     }

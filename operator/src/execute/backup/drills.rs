@@ -31,27 +31,28 @@ const NO_BACKUP_MESSAGE: &str =
     "this cluster has no completed EtcdBackup to verify a restore against; create a new backup";
 
 impl Executor<'_> {
-    /// Starts a drill of `backup` and returns the new drill status, which is `begun` on success.
+    /// Starts a drill of `backup` and returns the new drill status, which is `started` on success.
     pub(in crate::execute) async fn start_drill(
         &self,
         backup: &str,
-        begun: &DrillStatus,
+        started: &DrillStatus,
         observed: &Observed,
     ) -> kube::Result<DrillStatus> {
         let failed = |backup: &str, why| {
-            finished_drill_status(begun.clone(), backup, Err(why), self.backend.clock.now())
+            finished_drill_status(started.clone(), backup, Err(why), self.backend.clock.now())
         };
         let backups: Api<EtcdBackup> = self.namespaced_api();
-        let mut there = backups.list(&ListParams::default()).await?.items;
-        if there.iter().any(|it| self.may_prune_backups(it)) {
+        let mut existing = backups.list(&ListParams::default()).await?.items;
+        if existing.iter().any(|it| self.may_prune_backups(it)) {
             // The drill stays due.
             return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
         }
-        there.retain(|it| self.is_own_completed_backup(it));
+        existing.retain(|it| self.is_own_completed_backup(it));
         // Fall back to the newest EtcdBackup if the named one has been deleted.
-        let named = there.iter().find(|it| it.name_any() == backup);
-        let latest =
-            || there.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()));
+        let named = existing.iter().find(|it| it.name_any() == backup);
+        let latest = || {
+            existing.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()))
+        };
         let Some(backup) = named.or_else(latest) else {
             return Ok(failed(backup, NO_BACKUP_MESSAGE.to_owned()));
         };
@@ -70,7 +71,7 @@ impl Executor<'_> {
         match create_if_missing(&clusters, &drill).await {
             Ok(true) => {
                 info!(cluster = name, backup, "starting a drill (restore test)");
-                return Ok(begun.clone());
+                return Ok(started.clone());
             }
             Ok(false) => {}
             Err(error) if permanent_rejection(&error).is_some() => {
@@ -80,9 +81,9 @@ impl Executor<'_> {
             Err(error) => return Err(error),
         }
         // The existing cluster may be this drill's own, not yet visible in the cache.
-        let there = clusters.get_opt(&name).await?;
-        Ok(if there.is_none_or(|it| is_owned_by(&it, &self.desired.identity.uid)) {
-            begun.clone()
+        let existing = clusters.get_opt(&name).await?;
+        Ok(if existing.is_none_or(|it| is_owned_by(&it, &self.desired.identity.uid)) {
+            started.clone()
         } else {
             let why = format!(
                 "an EtcdCluster named {name} already exists and is not a drill of this cluster"

@@ -14,7 +14,8 @@ use crate::{
     api::EtcdCluster,
     cluster::identity::RESTORE_ANNOTATION,
     execute::{
-        DeferReason, Executor, ObservedVersion, WriteFailed, create_agent_pod, write_failed,
+        DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, create_agent_pod,
+        write_failed,
     },
     observe::{Observed, first_member_data_dir},
     plan::RestoreStep,
@@ -30,9 +31,6 @@ use crate::{
 
 impl Executor<'_> {
     /// Executes one step of a restore or volume adoption.
-    ///
-    /// # Errors
-    /// [`WriteFailed`].
     pub async fn execute_restore_step(
         &self,
         step: &RestoreStep,
@@ -43,28 +41,24 @@ impl Executor<'_> {
         }
         match step {
             RestoreStep::TakeOver { ordinal, claim } => {
-                let revision = observed.left.get(ordinal).map(|it| it.revision.as_str());
+                let version = observed.left.get(ordinal).map(|it| it.revision.as_str());
                 let by = &self.desired.identity.uid;
                 let now = self.backend.clock.now();
-                let change = adopt_claim_patch(claim, revision.unwrap_or_default(), by, now);
-                let name = self.desired.identity.pvc_name(*ordinal);
-                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
-                    .await
+                let change = adopt_claim_patch(claim, version.unwrap_or_default(), by, now);
+                self.patch_claim(*ordinal, change).await
             }
             RestoreStep::Fetch => self.start_restore_pod(observed).await,
             RestoreStep::Accept { claim, backup } => {
-                let name = self.desired.identity.pvc_name(0);
-                let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
+                let version = observed.claims.get(&0).map(|it| it.revision.as_str());
                 let view = observed.restore.as_ref();
                 let source = view.and_then(|view| view.source.as_ref().ok());
                 let replaces = source.and_then(|source| source.replaces.as_ref());
                 let saved = source.filter(|source| replaces.is_some() && !source.unsaved);
                 let data =
                     saved.and_then(|_| first_member_data_dir(&self.desired.identity, observed));
-                let revision = revision.unwrap_or_default();
-                let change = restore_completed_patch(claim, revision, backup, replaces, data);
-                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
-                    .await
+                let version = version.unwrap_or_default();
+                let change = restore_completed_patch(claim, version, backup, replaces, data);
+                self.patch_claim(0, change).await
             }
             RestoreStep::CleanUp { pod } => {
                 let view = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
@@ -81,19 +75,14 @@ impl Executor<'_> {
         uid: &str,
         observed: &Observed,
     ) -> kube::Result<()> {
-        let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
-        let change = Patch::Merge(discard_restore_patch(uid, revision.unwrap_or_default()));
+        let version = observed.claims.get(&0).map(|it| it.revision.as_str());
+        let change = Patch::Merge(discard_restore_patch(uid, version.unwrap_or_default()));
         let (name, params) = (self.desired.identity.pvc_name(0), PatchParams::apply(FIELD_MANAGER));
-        self.namespaced_api::<PersistentVolumeClaim>()
-            .patch(&name, &params, &change)
-            .await
-            .map(drop)
+        let claims = self.namespaced_api::<PersistentVolumeClaim>();
+        claims.patch(&name, &params, &change).await.map(drop)
     }
 
-    async fn start_restore_pod(
-        &self,
-        observed: &Observed,
-    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+    async fn start_restore_pod(&self, observed: &Observed) -> StepResult {
         let view = observed.restore.as_ref();
         let source = view.and_then(|view| view.source.as_ref().ok());
         // The source is also absent if the agent image is unknown.
@@ -104,8 +93,7 @@ impl Executor<'_> {
         let claimed = match observed.claims.get(&0) {
             Some(claim) => {
                 let change = restore_started_patch(&claim.uid, &claim.revision, &source.backup);
-                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
-                    .await?
+                self.patch_claim(0, change).await?
             }
             None if self.create_pvc(name, None, &self.desired.storage_size).await? => Ok(()),
             None => Err(DeferReason::Stale("the volume claim")),
@@ -123,23 +111,18 @@ impl Executor<'_> {
     }
 
     /// Whether the live EtcdCluster still has the observed UID, cluster ID and `restore` annotation.
-    ///
-    /// # Errors
-    /// If the EtcdCluster cannot be read from the API server.
     pub(in crate::execute) async fn is_restore_state_current(
         &self,
         observed: &Observed,
     ) -> Result<bool, WriteFailed> {
-        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
-        let live = clusters.get_opt(name).await;
-        let live =
-            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
-        let word = |cluster: &EtcdCluster| cluster.annotations().get(RESTORE_ANNOTATION).cloned();
+        let live = self.read_live_cluster().await?;
+        let request =
+            |cluster: &EtcdCluster| cluster.annotations().get(RESTORE_ANNOTATION).cloned();
         Ok(live.is_some_and(|live| {
             let id = live.status.as_ref().and_then(|it| it.cluster_id.as_ref());
             live.metadata.uid == self.cluster.metadata.uid
                 && id == observed.status.cluster_id.as_ref()
-                && word(&live) == word(self.cluster)
+                && request(&live) == request(self.cluster)
         }))
     }
 }

@@ -179,8 +179,7 @@ impl Executor<'_> {
         let spec = EtcdBackupSpec { cluster_ref, store, refused: Vec::new() };
         let mut backup = EtcdBackup::new(name, spec);
         let all = |pairs: &[(&str, &str)]| {
-            let pairs = pairs.iter();
-            Some(pairs.map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect())
+            Some(pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect())
         };
         backup.metadata = ObjectMeta {
             labels: all(&[("app.kubernetes.io/instance", cluster)]),
@@ -219,10 +218,10 @@ mod tests {
         tasks: &[Task],
         is_latest: bool,
     ) -> (Vec<Method>, Option<String>) {
-        let heard = Arc::new(Mutex::new(Vec::new()));
-        let hears = Arc::clone(&heard);
+        let methods = Arc::new(Mutex::new(Vec::new()));
+        let recorded = Arc::clone(&methods);
         let server = tower::service_fn(move |request: Request<Body>| {
-            hears.lock().expect("one thread").push(request.method().clone());
+            recorded.lock().expect("one thread").push(request.method().clone());
             let answer = json!({"status": "Failure", "code": 403, "message": "not here"});
             let mut response = Response::new(Body::from(answer.to_string().into_bytes()));
             *response.status_mut() = StatusCode::FORBIDDEN;
@@ -251,7 +250,7 @@ mod tests {
         let mut observed = Observed { backups, ..Observed::default() };
         executor.run_tasks(tasks, &mut observed).await.expect("it was asked before");
         let failing = observed.backups.and_then(|it| it.latest?.failing);
-        (heard.lock().expect("one thread").clone(), failing.map(|(_, why)| why))
+        (methods.lock().expect("one thread").clone(), failing.map(|(_, why)| why))
     }
 
     fn backup_task(name: &str) -> Task {
@@ -269,9 +268,9 @@ mod tests {
 
     #[tokio::test]
     async fn rejected_backup_is_reported_and_does_not_block_others() {
-        let (heard, why) =
+        let (methods, why) =
             run_against_forbidding_server(&[backup_task("one"), backup_task("other")], true).await;
-        assert_eq!(heard, [Method::POST, Method::POST]);
+        assert_eq!(methods, [Method::POST, Method::POST]);
         assert!(why.is_some_and(|why| why.contains("not here")));
     }
 }

@@ -18,7 +18,6 @@ use crate::{
 /// Result of comparing a restored cluster with its backup.
 #[derive(Debug, PartialEq, Eq)]
 enum HashComparison {
-    /// The key hashes match.
     Same,
     /// The restored data differs from the backup. Holds the explanation.
     Differs(String),
@@ -50,12 +49,8 @@ impl Executor<'_> {
             HashComparison::Unknown(why) => Ok(Some(why)),
             HashComparison::Differs(how) => Err(how),
         };
-        Some(finished_drill_status(
-            DrillStatus::default(),
-            backup,
-            result,
-            self.backend.clock.now(),
-        ))
+        let now = self.backend.clock.now();
+        Some(finished_drill_status(DrillStatus::default(), backup, result, now))
     }
 
     /// Compares the restored cluster's key hash with the one in the EtcdBackup's status.
