@@ -12,7 +12,6 @@ use crate::{
 /// Returns the cluster's desired state, and the current objects from which it was derived.
 ///
 /// # Errors
-///
 /// Fails if the spec is invalid, or if an uncached object cannot be read.
 pub(crate) async fn load_desired_state(
     kube: &kube::Client,

@@ -17,7 +17,6 @@ use crate::{
 
 const MAX_PUBLISH_ATTEMPTS: usize = 5;
 
-/// Logs a completed action and publishes an event for it.
 pub(super) async fn report_action(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
@@ -26,13 +25,8 @@ pub(super) async fn report_action(
 ) {
     let identity = &desired.identity;
     let member = action.ordinal().map(|ordinal| identity.member(ordinal));
-    info!(
-        namespace = identity.namespace,
-        cluster = identity.name,
-        member,
-        %action,
-        "changed the cluster"
-    );
+    let namespace = &identity.namespace;
+    info!(namespace, cluster = identity.name, member, %action, "changed the cluster");
     let pod = member.map(|member| pod_reference(identity, &member));
     let (reason, note) = (action.reason(), action.to_string());
     publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
@@ -148,7 +142,6 @@ fn truncate_note(mut note: String) -> String {
     note
 }
 
-/// Publishes an event about a cluster, optionally with a related object.
 async fn publish_event(
     context: &ReconcileContext,
     cluster: &EtcdCluster,

@@ -26,6 +26,7 @@ use tracing::{debug, info, warn};
 
 use crate::{
     backend::{Backend, Clock},
+    error::error_chain,
     k8s::lease_guard::LeaseGuard,
     metrics::{Metrics, OperatorState},
 };
@@ -84,26 +85,18 @@ pub struct LeaderElectionConfig {
 /// The reason why this operator lost leadership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeadershipLost {
-    /// The Lease could not be renewed in time.
+    /// `why` is the error of the last attempt.
     #[error("the lease could not be renewed for {within:?}: {why}")]
-    NotRenewed {
-        /// The renewal timeout that elapsed.
-        within: Duration,
-        /// The error of the last attempt.
-        why: String,
-    },
+    NotRenewed { within: Duration, why: String },
     /// Another operator holds the Lease.
     #[error("the lease was taken by {by}")]
-    Taken {
-        /// The new holder.
-        by: String,
-    },
+    Taken { by: String },
 }
 
 /// Acquires, renews and releases the leader election Lease.
 pub(crate) struct LeaderElector {
     api: Api<Object>,
-    wanted: LeaderElectionConfig,
+    config: LeaderElectionConfig,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     /// Whether recent responses of the API server were slow.
@@ -114,7 +107,7 @@ pub(crate) struct LeaderElector {
 pub(crate) struct HeldLease {
     object: Object,
     /// The timings in effect at the last successful write of the Lease.
-    pace: LeaseTimings,
+    timings: LeaseTimings,
     until: watch::Sender<Instant>,
 }
 
@@ -130,7 +123,6 @@ struct ObservedLease {
     since: Instant,
 }
 
-/// Error from a single Lease request.
 #[derive(Debug, thiserror::Error)]
 enum LeaseRequestError {
     #[error("timed out after {0:?}")]
@@ -146,10 +138,10 @@ impl LeaseRequestError {
 }
 
 impl LeaderElector {
-    pub(crate) fn new(backend: &Backend, wanted: LeaderElectionConfig, metrics: Metrics) -> Self {
+    pub(crate) fn new(backend: &Backend, config: LeaderElectionConfig, metrics: Metrics) -> Self {
         Self {
-            api: Api::namespaced(backend.kube.clone(), &wanted.namespace),
-            wanted,
+            api: Api::namespaced(backend.kube.clone(), &config.namespace),
+            config,
             clock: Arc::clone(&backend.clock),
             metrics,
             is_slow: AtomicBool::new(false),
@@ -165,23 +157,24 @@ impl LeaderElector {
         let mut seen = None;
         let mut last_failure = String::new();
         loop {
-            let (sent, pace) = (Instant::now(), self.current_timings());
-            match self.try_acquire(&mut seen, pace).await {
+            let (sent, timings) = (Instant::now(), self.current_timings());
+            match self.try_acquire(&mut seen, timings).await {
                 Ok(Some(object)) => {
-                    let (until, _) = watch::channel(sent + pace.renew_within);
+                    let (until, _) = watch::channel(sent + timings.renew_within);
                     self.metrics.set_operator_state(OperatorState::Leading);
-                    return HeldLease { object, pace, until };
+                    return HeldLease { object, timings, until };
                 }
                 Ok(None) => {
                     last_failure.clear();
                     self.metrics.set_operator_state(OperatorState::StandingBy);
                 }
                 Err(failed) => {
-                    let failure = crate::error::error_chain(&failed);
+                    let failure = error_chain(&failed);
                     self.metrics.set_operator_state(OperatorState::Unable(failure.clone()));
                     if failure != last_failure {
+                        let lease = &self.config.name;
                         warn!(
-                            lease = self.wanted.name,
+                            lease,
                             error = failure,
                             "failed to acquire the leader election lease"
                         );
@@ -197,7 +190,7 @@ impl LeaderElector {
     pub(crate) async fn renew_until_lost(&self, held: &mut HeldLease) -> LeadershipLost {
         loop {
             let until = *held.until.borrow();
-            sleep_until(until - held.pace.renew_within + held.pace.renew_every).await;
+            sleep_until(until - held.timings.renew_within + held.timings.renew_every).await;
             if let Err(lost) = self.renew(held).await {
                 return lost;
             }
@@ -211,13 +204,13 @@ impl LeaderElector {
             spec.holder_identity = None;
             spec.renew_time = Some(self.now());
         }
-        match self.replace(&object, held.pace.request).await {
-            Ok(_) => info!(lease = self.wanted.name, "released the leader election lease"),
+        match self.replace(&object, held.timings.request).await {
+            Ok(_) => info!(lease = self.config.name, "released the leader election lease"),
             Err(failed) => warn!(
-                lease = self.wanted.name,
-                error = crate::error::error_chain(&failed),
+                lease = self.config.name,
+                error = error_chain(&failed),
                 "failed to release the leader election lease; it expires in {:?}",
-                held.pace.duration
+                held.timings.duration
             ),
         }
     }
@@ -226,54 +219,51 @@ impl LeaderElector {
     async fn try_acquire(
         &self,
         seen: &mut Option<ObservedLease>,
-        pace: LeaseTimings,
+        timings: LeaseTimings,
     ) -> Result<Option<Object>, LeaseRequestError> {
-        let found = self.timed_request(pace.request, self.api.get_opt(&self.wanted.name)).await?;
-        let Some(mut object) = found else {
-            return ignore_conflict(self.create(pace).await);
-        };
+        let found =
+            self.timed_request(timings.request, self.api.get_opt(&self.config.name)).await?;
+        let Some(mut object) = found else { return ignore_conflict(self.create(timings).await) };
         let spec = object.spec.get_or_insert_default();
         let holder = spec.holder_identity.clone().filter(|it| !it.is_empty());
-        let ours = holder.as_ref() == Some(&self.wanted.identity);
+        let ours = holder.as_ref() == Some(&self.config.identity);
         if let Some(holder) = holder.filter(|_| !ours) {
             let duration = capped_lease_duration(spec.lease_duration_seconds);
             let version = object.resource_version().unwrap_or_default();
             let known = seen.take().filter(|seen| seen.version == version);
             if known.is_none() {
-                debug!(
-                    lease = self.wanted.name,
-                    holder, "standing by: another operator holds the lease"
-                );
+                let lease = &self.config.name;
+                debug!(lease, holder, "standing by: another operator holds the lease");
             }
             let now = Instant::now();
             let known = seen.insert(known.unwrap_or(ObservedLease { version, since: now }));
             if now.duration_since(known.since) < duration {
                 return Ok(None);
             }
-            info!(lease = self.wanted.name, holder, "the previous leader's lease has expired");
+            info!(lease = self.config.name, holder, "the previous leader's lease has expired");
         }
-        self.set_holder(object.spec.get_or_insert_default(), pace, !ours);
-        ignore_conflict(self.replace(&object, pace.request).await)
+        self.set_holder(object.spec.get_or_insert_default(), timings, !ours);
+        ignore_conflict(self.replace(&object, timings.request).await)
     }
 
     /// Renews the Lease, retrying until the deadline. A request that times out may still have been applied, so the
     /// local deadline is shortened before sending a renewal with a shorter duration.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the process was suspended".to_owned();
-        let within = held.pace.renew_within;
+        let within = held.timings.renew_within;
         while Instant::now() < *held.until.borrow() {
-            let (sent, pace) = (Instant::now(), self.current_timings());
-            let shorter = sent + pace.renew_within;
+            let (sent, timings) = (Instant::now(), self.current_timings());
+            let shorter = sent + timings.renew_within;
             held.until.send_modify(|until| *until = shorter.min(*until));
             let until = *held.until.borrow();
             let mut object = held.object.clone();
-            self.set_holder(object.spec.get_or_insert_default(), pace, false);
-            let left = pace.request.min(until - sent);
+            self.set_holder(object.spec.get_or_insert_default(), timings, false);
+            let left = timings.request.min(until - sent);
             match self.replace(&object, left).await {
                 Ok(object) => {
                     held.object = object;
-                    held.pace = pace;
-                    held.until.send_replace(sent + pace.renew_within);
+                    held.timings = timings;
+                    held.until.send_replace(sent + timings.renew_within);
                     return Ok(());
                 }
                 Err(failed) if failed.is_conflict() => {
@@ -284,8 +274,8 @@ impl LeaderElector {
                     }
                 }
                 Err(failed) => {
-                    why = crate::error::error_chain(&failed);
-                    debug!(lease = self.wanted.name, error = why, "failed to renew the lease");
+                    why = error_chain(&failed);
+                    debug!(lease = self.config.name, error = why, "failed to renew the lease");
                 }
             }
             sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
@@ -300,31 +290,27 @@ impl LeaderElector {
         held: &mut HeldLease,
         within: Duration,
     ) -> Result<(), LeadershipLost> {
-        let found = self.timed_request(within, self.api.get_opt(&self.wanted.name));
-        let Ok(Some(object)) = found.await else {
-            return Ok(());
-        };
+        let found = self.timed_request(within, self.api.get_opt(&self.config.name));
+        let Ok(Some(object)) = found.await else { return Ok(()) };
         let holder = object.spec.as_ref().and_then(|it| it.holder_identity.clone());
-        if holder.as_ref() != Some(&self.wanted.identity) {
-            let by = holder.filter(|it| !it.is_empty());
-            return Err(LeadershipLost::Taken {
-                by: by
-                    .unwrap_or_else(|| "an unknown holder (holderIdentity was cleared)".to_owned()),
-            });
+        if holder.as_ref() != Some(&self.config.identity) {
+            let unknown = || "an unknown holder (holderIdentity was cleared)".to_owned();
+            let by = holder.filter(|it| !it.is_empty()).unwrap_or_else(unknown);
+            return Err(LeadershipLost::Taken { by });
         }
         held.object = object;
         Ok(())
     }
 
-    async fn create(&self, pace: LeaseTimings) -> Result<Object, LeaseRequestError> {
+    async fn create(&self, timings: LeaseTimings) -> Result<Object, LeaseRequestError> {
         let mut spec = LeaseSpec::default();
-        self.set_holder(&mut spec, pace, true);
+        self.set_holder(&mut spec, timings, true);
         let object = Object {
-            metadata: ObjectMeta { name: Some(self.wanted.name.clone()), ..ObjectMeta::default() },
+            metadata: ObjectMeta { name: Some(self.config.name.clone()), ..ObjectMeta::default() },
             spec: Some(spec),
         };
         let params = PostParams::default();
-        self.timed_request(pace.request, self.api.create(&params, &object)).await
+        self.timed_request(timings.request, self.api.create(&params, &object)).await
     }
 
     async fn replace(
@@ -333,7 +319,7 @@ impl LeaderElector {
         within: Duration,
     ) -> Result<Object, LeaseRequestError> {
         let params = PostParams::default();
-        let request = self.api.replace(&self.wanted.name, &params, object);
+        let request = self.api.replace(&self.config.name, &params, object);
         self.timed_request(within, request).await
     }
 
@@ -349,19 +335,16 @@ impl LeaderElector {
         if took >= SLOW_RESPONSE_THRESHOLD || took <= SLOW_RESPONSE_THRESHOLD / 4 {
             self.is_slow.store(took >= SLOW_RESPONSE_THRESHOLD, Ordering::Relaxed);
         }
-        match answer {
-            Ok(answer) => Ok(answer?),
-            Err(_) => Err(LeaseRequestError::NoAnswer(within)),
-        }
+        Ok(answer.map_err(|_| LeaseRequestError::NoAnswer(within))??)
     }
 
     /// Writes this operator into `spec` as the holder. The timestamps are informational; no decision depends on them.
-    fn set_holder(&self, spec: &mut LeaseSpec, pace: LeaseTimings, anew: bool) {
+    fn set_holder(&self, spec: &mut LeaseSpec, timings: LeaseTimings, is_new_holder: bool) {
         let now = self.now();
-        spec.holder_identity = Some(self.wanted.identity.clone());
-        spec.lease_duration_seconds = i32::try_from(pace.duration.as_secs()).ok();
+        spec.holder_identity = Some(self.config.identity.clone());
+        spec.lease_duration_seconds = i32::try_from(timings.duration.as_secs()).ok();
         spec.renew_time = Some(now.clone());
-        if anew {
+        if is_new_holder {
             spec.acquire_time = Some(now);
             spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count + 1));
         }
@@ -415,7 +398,7 @@ mod tests {
         let config = LeaderElectionConfig { namespace, name, identity };
         let elector = LeaderElector::new(&backend, config, Metrics::default());
         let (until, _) = watch::channel(Instant::now() + RENEW_TIMEOUT);
-        let mut held = HeldLease { object: Object::default(), pace: FAST_TIMINGS, until };
+        let mut held = HeldLease { object: Object::default(), timings: FAST_TIMINGS, until };
         assert!(matches!(elector.renew(&mut held).await, Err(LeadershipLost::NotRenewed { .. })));
         assert!((2..=20).contains(&REQUESTS.load(Ordering::Relaxed)), "{REQUESTS:?}");
     }

@@ -79,7 +79,6 @@ pub struct Options {
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,
-    /// The operator's Prometheus metrics.
     pub metrics: Metrics,
     /// The operator's own image, in which backup and restore pods run.
     pub agent_image: Option<String>,
@@ -113,8 +112,7 @@ impl Options {
         if places.is_empty() {
             places.push(None);
         }
-        let options = places.into_iter().map(|namespace| Self { namespace, ..self.clone() });
-        options.collect()
+        places.into_iter().map(|namespace| Self { namespace, ..self.clone() }).collect()
     }
 }
 
@@ -187,8 +185,8 @@ pub async fn run(
         }
     }
     match options.leadership.clone() {
-        Some(wanted) => {
-            let lease = LeaderElector::new(&backend, wanted, options.metrics.clone());
+        Some(config) => {
+            let lease = LeaderElector::new(&backend, config, options.metrics.clone());
             run_with_leader_election(&backend, &options, &lease, shutdown).await;
         }
         None => {
@@ -201,13 +199,13 @@ pub async fn run(
 async fn wait_for_crd(backend: &Backend, options: &Options) {
     let clusters: Api<EtcdCluster> = watches::scoped_api(&backend.kube, options);
     let probe = kube::api::ListParams::default().limit(1);
-    let (mut told, mut pause) = (String::new(), STARTUP_RETRY_DELAY);
+    let (mut last_error, mut pause) = (String::new(), STARTUP_RETRY_DELAY);
     while let Err(error) = clusters.list_metadata(&probe).await {
         let why = crate::error::error_chain(&StartupError::from(error));
         options.metrics.set_operator_state(OperatorState::Unable(why.clone()));
-        if why != told {
+        if why != last_error {
             warn!("{why}; retrying");
-            told = why;
+            last_error = why;
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(MAX_STARTUP_RETRY_DELAY);
@@ -286,7 +284,7 @@ async fn run_in_namespace<F>(
         filled: filled.clone(),
         pods: backup_watches.pod_store.clone(),
         backups: backup_watches.store.clone(),
-        turns: Mutex::default(),
+        slots: Mutex::default(),
         priority: Default::default(),
     };
     let context = Arc::new(ReconcileContext {
@@ -315,12 +313,12 @@ async fn run_in_namespace<F>(
     let clusters = controller.run(reconcile, on_error, context).for_each(|_| async {});
     let backups = backups::run(backup_watches, for_backups, shutdown.clone());
     let reconciles = join(clusters, backups);
-    let out_of_patience = shutdown.then(|()| tokio::time::sleep(SHUTDOWN_GRACE_PERIOD));
+    let deadline = shutdown.then(|()| tokio::time::sleep(SHUTDOWN_GRACE_PERIOD));
     tokio::select! {
         _ = reconciles => {}
         () = orphans => {}
         () = stopped => {}
-        () = out_of_patience => info!("shutdown deadline reached, cancelling reconciles"),
+        () = deadline => info!("shutdown deadline reached, cancelling reconciles"),
     }
 }
 
@@ -336,15 +334,13 @@ async fn reconcile(
 ) -> Result<Requeue, ReconcileFailed> {
     let (metrics, began) = (&context.options.metrics, Instant::now());
     metrics.record_reconcile_start(&cluster);
-    let requeue = match reconcile::reconcile_cluster(&cluster, &context).await {
-        Ok(requeue) => requeue,
-        Err(failed) => {
-            tokio::time::sleep(MIN_ERROR_DELAY).await;
-            return Err(failed);
-        }
-    };
-    metrics.record_reconcile_success(&cluster, began.elapsed());
-    Ok(requeue)
+    let result = reconcile::reconcile_cluster(&cluster, &context).await;
+    if result.is_ok() {
+        metrics.record_reconcile_success(&cluster, began.elapsed());
+    } else {
+        tokio::time::sleep(MIN_ERROR_DELAY).await;
+    }
+    result
 }
 
 /// Requeues a failed reconcile with a delay that grows with consecutive failures.

@@ -23,9 +23,9 @@ use crate::{
 /// Records in `observed` that the API server rejected a write, and returns whether it did. Such a rejection is reported
 /// but does not block the reconcile: an admission policy may be newer than the PVCs, or a webhook may be down.
 fn record_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
-    let objection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
-    let is_refused = objection.is_some();
-    observed.refused_write = observed.refused_write.take().or(objection);
+    let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
+    let is_refused = rejection.is_some();
+    observed.refused_write = observed.refused_write.take().or(rejection);
     is_refused
 }
 
@@ -71,7 +71,6 @@ impl ReconcileRound<'_> {
         true
     }
 
-    /// Queries every member.
     async fn observe_members(&self, observed: Observed) -> Observed {
         let context = self.context;
         let dial = context.backend.etcd.as_ref();
@@ -169,10 +168,10 @@ impl ReconcileRound<'_> {
         objects: &mut ClusterObjects,
     ) -> Result<(), ReconcileFailed> {
         if let Some(set) = objects.live.stateful_set.as_ref().filter(|_| !self.desired.paused) {
-            let asked =
+            let result =
                 self.executor().resync_stateful_set(set, self.context.backend.clock.now()).await;
-            if !record_rejection(&mut objects.observed, &asked) {
-                asked?;
+            if !record_rejection(&mut objects.observed, &result) {
+                result?;
             }
         }
         Ok(())

@@ -45,8 +45,8 @@ pub(super) async fn reconcile_cluster(
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let set = context.stores.stateful_set(&name, &namespace);
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
-        let words = other.describe(&namespace, &name);
-        events::report_other_operator(context, cluster, words).await;
+        let why = other.describe(&namespace, &name);
+        events::report_other_operator(context, cluster, why).await;
         return Ok(Requeue::requeue(UNMANAGED_POLL_INTERVAL));
     }
     let done = match resolve_valid_spec(cluster, set.as_deref()) {
@@ -88,9 +88,9 @@ async fn prepare_and_run_round(
 ) -> Result<NextRound, ReconcileFailed> {
     let (cluster, certificates) = (&*followed.cluster, progress.certificates.clone());
     let (kube, stores) = (&context.backend.kube, &context.stores);
-    let wanted =
-        load_desired_state(kube, stores, followed, &progress.setup, certificates.as_deref());
-    let (desired, objects) = wanted.await?;
+    let (desired, objects) =
+        load_desired_state(kube, stores, followed, &progress.setup, certificates.as_deref())
+            .await?;
     let Some(certificates) = certificates else {
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
@@ -134,8 +134,7 @@ async fn report_invalid_spec(
         condition.observed_generation = cluster.metadata.generation;
     }
     if status != before {
-        let written = put_status(context, cluster, &status);
-        written.await.map_err(ReconcileFailed::Status)?;
+        put_status(context, cluster, &status).await.map_err(ReconcileFailed::Status)?;
     }
     Ok(match invalid {
         InvalidSpec::CertificateAwaited(_) => Requeue::requeue(CERTIFICATE_POLL_INTERVAL),

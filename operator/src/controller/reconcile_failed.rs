@@ -8,7 +8,6 @@ use crate::{
 /// An error that ends a cluster reconcile early.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileFailed {
-    /// Applying or deleting a Kubernetes object failed.
     #[error(transparent)]
     Write(#[from] WriteFailed),
     /// The spec is invalid. The status reports the reason.
@@ -31,16 +30,13 @@ pub enum ReconcileFailed {
     /// A backup request failed. Only earlier builds returned this; the status reports such failures.
     #[error("failed to reconcile the cluster's backups")]
     Backup(#[source] kube::Error),
-    /// Reading or writing a certificate object failed.
     #[error("failed to reconcile the cluster's certificates")]
     Certificates(#[source] kube::Error),
-    /// Reading an EtcdUser or writing its status failed.
     #[error("failed to reconcile the cluster's users")]
     User(#[source] kube::Error),
     /// The named object was changed concurrently, by another operator or by garbage collection.
     #[error("failed to write {0}: it was modified concurrently")]
     ChangedMeanwhile(String),
-    /// Writing the cluster's status failed.
     #[error("failed to write the status")]
     Status(#[source] kube::Error),
 }

@@ -61,7 +61,6 @@ pub(super) struct ReconcileRound<'a> {
     pub(super) cluster: &'a EtcdCluster,
     pub(super) context: &'a ReconcileContext,
     pub(super) desired: &'a Desired,
-    /// Connections to the cluster's members.
     pub(super) connections: &'a ConnectionPool,
     pub(super) certificates: &'a Certificates,
     /// Whether the reconciled EtcdCluster matches the API server's current version. Set on the first check.

@@ -40,12 +40,13 @@ impl CrdCompatibility {
     /// Records that the API server rejected `status`, and returns it with fewer fields.
     fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         let without_restore = status.clone().without_restore_fields();
-        let (refused, reduced) = match status.without_began_again_field() {
-            _ if without_restore != *status => (&self.restore_fields, without_restore),
-            // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster's
-            // status.
-            Some(reduced) => return reduced,
-            None => (&self.later_fields, status.clone().with_first_release_fields()),
+        let (refused, reduced) = if without_restore != *status {
+            (&self.restore_fields, without_restore)
+        } else if let Some(reduced) = status.without_began_again_field() {
+            // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster.
+            return reduced;
+        } else {
+            (&self.later_fields, status.clone().with_first_release_fields())
         };
         if refused.record_rejection() {
             warn!(

@@ -18,9 +18,7 @@ impl ReconcileRound<'_> {
     pub(super) async fn refresh_if_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.recent_live_status(self.cluster);
-        let Some(live) = live.filter(|live| *live != self.progress.written) else {
-            return false;
-        };
+        let Some(live) = live.filter(|live| *live != self.progress.written) else { return false };
         self.progress.written = live;
         let pods = list_live_pods(&context.backend.kube, &self.desired.identity).await;
         self.progress.pods = pods.ok();

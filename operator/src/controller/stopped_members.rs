@@ -42,24 +42,24 @@ pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
     mut touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
 ) {
-    let mut looks = FuturesUnordered::new();
+    let mut checks = FuturesUnordered::new();
     // For each running check: whether the pods have changed again since it started.
-    let mut looked_at = BTreeMap::new();
+    let mut running = BTreeMap::new();
     let key = |it: &ObjectRef<EtcdCluster>| (it.namespace.clone(), it.name.clone());
     loop {
         tokio::select! {
             biased;
             Some(cluster) = touched.recv() => {
-                let is_looked_at = looked_at.contains_key(&key(&cluster));
-                looked_at.insert(key(&cluster), is_looked_at);
-                if !is_looked_at {
-                    looks.push(sync_status_with_pods(&context, cluster));
+                let is_running = running.contains_key(&key(&cluster));
+                running.insert(key(&cluster), is_running);
+                if !is_running {
+                    checks.push(sync_status_with_pods(&context, cluster));
                 }
             }
-            Some(cluster) = looks.next() => {
-                if looked_at.remove(&key(&cluster)) == Some(true) {
-                    looked_at.insert(key(&cluster), false);
-                    looks.push(sync_status_with_pods(&context, cluster));
+            Some(cluster) = checks.next() => {
+                if running.remove(&key(&cluster)) == Some(true) {
+                    running.insert(key(&cluster), false);
+                    checks.push(sync_status_with_pods(&context, cluster));
                 }
             }
             else => std::future::pending().await,
@@ -72,17 +72,13 @@ async fn sync_status_with_pods(
     context: &ReconcileContext,
     cluster: ObjectRef<EtcdCluster>,
 ) -> ObjectRef<EtcdCluster> {
-    let (mut pause, mut patience, mut outage) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
-    let mut told = None;
+    let (mut pause, mut limit, mut outage) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
+    let mut reported = None;
     loop {
         sleep(pause).await;
-        let Some(seen) = context.clusters.get(&cluster) else {
-            return cluster;
-        };
+        let Some(seen) = context.clusters.get(&cluster) else { return cluster };
         // Members stop whether or not the spec is valid.
-        let Ok(identity) = cluster_identity(&seen, &context.options.domain) else {
-            return cluster;
-        };
+        let Ok(identity) = cluster_identity(&seen, &context.options.domain) else { return cluster };
         let status = seen.status.clone().unwrap_or_default();
         let pods = context.stores.member_pods(&identity);
         let is_out = report::has_unreported_quorum_loss(&identity, &status, &pods)
@@ -90,19 +86,17 @@ async fn sync_status_with_pods(
         outage = is_out.then(|| outage.unwrap_or_else(Instant::now));
         let lasts = outage.map(|since| since.elapsed());
         let is_lost = lasts.is_some_and(|lasts| lasts >= RESTART_GRACE_PERIOD);
-        if is_lost && told.as_ref() == Some(&pods) {
+        if is_lost && reported.as_ref() == Some(&pods) {
             // A reconcile has since reached a quorum: a terminating member may still be running.
             return cluster;
         }
         if is_lost || report::lists_stopped_members(&identity, &status, &pods) {
-            if write_stopped_status(context, &seen, &identity, pods.clone(), is_lost, patience)
-                .await
-            {
-                told = is_lost.then_some(pods);
-                (pause, patience) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
+            if write_stopped_status(context, &seen, &identity, pods.clone(), is_lost, limit).await {
+                reported = is_lost.then_some(pods);
+                (pause, limit) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
             } else {
-                patience = REQUEST_TIMEOUT.min(patience * 2);
-                pause = patience / 4;
+                limit = REQUEST_TIMEOUT.min(limit * 2);
+                pause = limit / 4;
             }
             continue;
         }
@@ -126,16 +120,16 @@ fn should_members_run(
 }
 
 /// Writes a status that reflects the stopped members, and returns whether it did. Reads the pods from the API server,
-/// and falls back to `cached` after `patience`.
+/// and falls back to `cached` after `limit`.
 async fn write_stopped_status(
     context: &ReconcileContext,
     seen: &EtcdCluster,
     identity: &ClusterIdentity,
     cached: BTreeMap<u32, PodView>,
     is_lost: bool,
-    patience: Duration,
+    limit: Duration,
 ) -> bool {
-    let live = timeout(patience, list_live_pods(&context.backend.kube, identity)).await;
+    let live = timeout(limit, list_live_pods(&context.backend.kube, identity)).await;
     let pods = live.ok().and_then(Result::ok).unwrap_or(cached);
     let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
     let status = if is_lost && report::has_unreported_quorum_loss(identity, &before, &pods) {
@@ -147,7 +141,7 @@ async fn write_stopped_status(
     };
     let (status, version) = (fit_to_installed_crd(context, status), seen.resource_version());
     let written = put_status_at_version(context, seen, &status, version);
-    if !matches!(timeout(patience, written).await, Ok(Ok(()))) {
+    if !matches!(timeout(limit, written).await, Ok(Ok(()))) {
         return false;
     }
     context.memory.record_concurrent_status(seen, status.clone());

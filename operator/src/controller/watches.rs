@@ -44,14 +44,16 @@ use crate::{
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
+type WatchStream<K> = BoxStream<'static, Result<K, watcher::Error>>;
+
 /// The metadata of an object that changed. Its content is in the caches.
 pub(super) type ChangedObject = PartialObjectMeta<EtcdCluster>;
 
 /// The watch streams and caches of the cluster controller. A watch starts when its stream is polled.
 pub(super) struct Watches {
-    pub(super) clusters: BoxStream<'static, Result<EtcdCluster, watcher::Error>>,
+    pub(super) clusters: WatchStream<EtcdCluster>,
     pub(super) cluster_store: Store<EtcdCluster>,
-    pub(super) owned: Vec<BoxStream<'static, Result<ChangedObject, watcher::Error>>>,
+    pub(super) owned: Vec<WatchStream<ChangedObject>>,
     pub(super) stores: Stores,
     /// Clusters whose pods have changed.
     pub(super) touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
@@ -59,10 +61,10 @@ pub(super) struct Watches {
 
 /// The watch streams and caches of the EtcdBackup controller.
 pub(super) struct BackupWatches {
-    pub(super) backups: BoxStream<'static, Result<EtcdBackup, watcher::Error>>,
+    pub(super) backups: WatchStream<EtcdBackup>,
     pub(super) store: Store<EtcdBackup>,
     /// Changes to backup pods.
-    pub(super) pods: BoxStream<'static, Result<Pod, watcher::Error>>,
+    pub(super) pods: WatchStream<Pod>,
     pub(super) pod_store: Store<Pod>,
 }
 
@@ -73,11 +75,11 @@ pub(super) fn watch_backups(
     latest: &LatestBackups,
 ) -> BackupWatches {
     let (store, writer) = reflector::store();
-    let hears = latest.clone();
+    let tracker = latest.clone();
     let guarded = scoped_api::<DeserializeGuard<EtcdBackup>>(client, options);
     let backups = watcher::watcher(guarded, paged_watcher_config())
         .try_filter_map(async |event| Ok(skip_unreadable(event)))
-        .inspect_ok(move |event| hears.apply_event(event))
+        .inspect_ok(move |event| tracker.apply_event(event))
         .backoff(WatchBackoff::default())
         .modify(move |backup| {
             backup.managed_fields_mut().clear();
@@ -87,23 +89,17 @@ pub(super) fn watch_backups(
         .applied_objects();
     let (pod_store, writer) = reflector::store();
     latest.set_pod_cache(pod_store.clone());
-    let pods = watcher::watcher(
-        scoped_api::<Pod>(client, options),
-        paged_watcher_config().labels(BACKUP_LABEL),
-    )
-    .backoff(WatchBackoff::default())
-    .modify(|pod| {
-        pod.managed_fields_mut().clear();
-        trim_pod_spec(pod);
-    })
-    .reflect(writer)
-    .touched_objects();
-    BackupWatches {
-        backups: drop_watch_errors(backups).boxed(),
-        store,
-        pods: drop_watch_errors(pods).boxed(),
-        pod_store,
-    }
+    let config = paged_watcher_config().labels(BACKUP_LABEL);
+    let pods = watcher::watcher(scoped_api::<Pod>(client, options), config)
+        .backoff(WatchBackoff::default())
+        .modify(|pod| {
+            pod.managed_fields_mut().clear();
+            trim_pod_spec(pod);
+        })
+        .reflect(writer)
+        .touched_objects();
+    let (backups, pods) = (drop_watch_errors(backups).boxed(), drop_watch_errors(pods).boxed());
+    BackupWatches { backups, store, pods, pod_store }
 }
 
 pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
@@ -121,16 +117,16 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
     let changed = Arc::<Notify>::default();
     let pods = watch_managed_kind(client, options, trim_pod_spec, &mut owned);
     let (touch, touched) = unbounded_channel();
-    let telling = |stream: BoxStream<'static, Result<ChangedObject, watcher::Error>>| {
+    let notifying = |stream: WatchStream<ChangedObject>| {
         let touch = touch.clone();
-        let tell = move |pod: &Result<ChangedObject, watcher::Error>| {
+        let notify = move |pod: &Result<ChangedObject, watcher::Error>| {
             // The receiver lives as long as the watches.
             let cluster = pod.as_ref().ok().and_then(cluster_of);
             let _ = cluster.map(|cluster| touch.send(cluster));
         };
-        stream.inspect(tell).boxed()
+        stream.inspect(notify).boxed()
     };
-    let mut owned = owned.into_iter().map(telling).collect();
+    let mut owned = owned.into_iter().map(notifying).collect();
     let stores = Stores {
         pods,
         claims: watch_managed_kind(client, options, |_| (), &mut owned),
@@ -143,11 +139,11 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
         latest_backups: LatestBackups::default(),
         changed: Arc::clone(&changed),
     };
-    let telling = |stream: BoxStream<'static, _>| {
+    let notifying = |stream: BoxStream<'static, _>| {
         let changed = Arc::clone(&changed);
         stream.inspect(move |_| changed.notify_waiters()).boxed()
     };
-    let owned = owned.into_iter().map(telling).collect();
+    let owned = owned.into_iter().map(notifying).collect();
     Watches { clusters, cluster_store, owned, stores, touched }
 }
 
@@ -155,7 +151,7 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
 fn watch_users(
     client: &Client,
     options: &Options,
-    streams: &mut Vec<BoxStream<'static, Result<ChangedObject, watcher::Error>>>,
+    streams: &mut Vec<WatchStream<ChangedObject>>,
 ) -> Store<EtcdUser> {
     let (store, writer) = reflector::store();
     let guarded = scoped_api::<DeserializeGuard<EtcdUser>>(client, options);
@@ -188,11 +184,8 @@ fn watch_users(
 fn trim_finished_backup(backup: &mut EtcdBackup) {
     let status = backup.status.as_mut();
     if let Some(status) = status.filter(|status| status.phase.is_final()) {
-        *status = EtcdBackupStatus {
-            phase: status.phase,
-            attempts: status.attempts,
-            ..EtcdBackupStatus::default()
-        };
+        let (phase, attempts) = (status.phase, status.attempts);
+        *status = EtcdBackupStatus { phase, attempts, ..EtcdBackupStatus::default() };
     }
 }
 
@@ -282,7 +275,7 @@ fn watch_managed_kind<K>(
     client: &Client,
     options: &Options,
     strip: fn(&mut K),
-    streams: &mut Vec<BoxStream<'static, Result<ChangedObject, watcher::Error>>>,
+    streams: &mut Vec<WatchStream<ChangedObject>>,
 ) -> Store<Packed<K>>
 where
     K: Namespaced + Send + Sync + 'static,
@@ -317,16 +310,9 @@ where
 /// Reduces a pod's spec to its node name and its containers' names and images. The template hash covers the rest.
 fn trim_pod_spec(pod: &mut Pod) {
     let spec = pod.spec.take().unwrap_or_default();
-    let containers = spec.containers.into_iter().map(|it| Container {
-        name: it.name,
-        image: it.image,
-        ..Container::default()
-    });
-    pod.spec = Some(PodSpec {
-        node_name: spec.node_name,
-        containers: containers.collect(),
-        ..PodSpec::default()
-    });
+    let trim = |it: Container| Container { name: it.name, image: it.image, ..Container::default() };
+    let containers = spec.containers.into_iter().map(trim).collect();
+    pod.spec = Some(PodSpec { node_name: spec.node_name, containers, ..PodSpec::default() });
 }
 
 /// Backoff for restarting a failed watch, capped at the default reconcile interval.
@@ -354,7 +340,7 @@ impl Backoff for WatchBackoff {
 
 fn changed_object_stream<K>(
     stream: impl Stream<Item = Result<Packed<K>, watcher::Error>> + Send + 'static,
-) -> BoxStream<'static, Result<ChangedObject, watcher::Error>>
+) -> WatchStream<ChangedObject>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Send + Sync + 'static,
 {

@@ -38,20 +38,17 @@ pub(super) fn compute_conditions(
     let available = available_condition(desired, observed, plan, gate, now);
     let is_running = phase == Phase::Running && available.status == "True";
     let refusal = rejected_change_reason(desired, observed, plan, outcome, now);
-    let ready = match refusal
-        .or_else(|| deleted_claim_reason(desired, observed))
-        .filter(|_| is_running)
-    {
+    let problem = refusal.or_else(|| deleted_claim_reason(desired, observed));
+    let ready = match problem.filter(|_| is_running) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
-            let message = "volumes are being resized".to_owned();
-            new_condition(READY, false, "Resizing", message)
+            new_condition(READY, false, "Resizing", "volumes are being resized")
         }
         None => match &plan.waiting {
             Some(waiting @ Waiting::OthersStay { .. }) => {
                 let message = "removing the external members needs your approval: see the condition \
                      Progressing";
-                new_condition(READY, false, waiting.reason(), message.to_owned())
+                new_condition(READY, false, waiting.reason(), message)
             }
             // A script that waits for Ready must not restart its clients just before all members stop.
             Some(waiting @ (Waiting::RestorePending { .. } | Waiting::Restoring { .. }))
@@ -99,11 +96,11 @@ fn rejected_change_reason(
     if let Outcome::NotNow { why: why @ DeferReason::VolumeNotGrown(_), .. } = outcome {
         return Some((why.label(), why.to_string()));
     }
-    let told = |waiting: &Waiting| (waiting.reason(), waiting.to_string());
+    let describe = |waiting: &Waiting| (waiting.reason(), waiting.to_string());
     let waiting = plan.waiting.as_ref().filter(|it| it.is_spec_rejected());
-    waiting.map(told).or_else(|| {
+    waiting.map(describe).or_else(|| {
         let (what, why) = observed.refused_write.clone()?;
-        Some(told(&Waiting::KubernetesRefuses { what, why }))
+        Some(describe(&Waiting::KubernetesRefuses { what, why }))
     })
 }
 
@@ -114,13 +111,13 @@ fn deleted_claim_reason(desired: &Desired, observed: &Observed) -> Option<(&'sta
 }
 
 fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Condition {
-    let valid = |holds, reason, message| new_condition(CERTIFICATES_VALID, holds, reason, message);
+    let valid =
+        |holds, reason, message: String| new_condition(CERTIFICATES_VALID, holds, reason, message);
     match (&state.trouble, state.not_after) {
-        (Some(why), None) => valid(
-            false,
-            "Refused",
-            format!("clients are served without TLS because there is no certificate: {why}"),
-        ),
+        (Some(why), None) => {
+            let message = "clients are served without TLS because there is no certificate";
+            valid(false, "Refused", format!("{message}: {why}"))
+        }
         (_, Some(end)) if end <= now => {
             let message =
                 format!("the members' certificate expired at {}", truncate_to_seconds(end));
@@ -151,7 +148,7 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
         Phase::Deleting => "the cluster is being deleted",
     };
     let holds = phase == Phase::Stopped || phase == Phase::Running && available;
-    new_condition(READY, holds, &format!("{phase:?}"), message.to_owned())
+    new_condition(READY, holds, &format!("{phase:?}"), message)
 }
 
 /// Whether the cluster is scaled to 0. It keeps running while stopping its pods would lose data, or while its members
@@ -170,8 +167,7 @@ fn available_condition(
     now: Timestamp,
 ) -> Condition {
     if desired.deleting {
-        let message = "the cluster is being deleted".to_owned();
-        return new_condition(AVAILABLE, false, "Deleting", message);
+        return new_condition(AVAILABLE, false, "Deleting", "the cluster is being deleted");
     }
     if is_stopped(desired, observed) {
         // Members that were stopped without quorum are still in the membership.
@@ -179,11 +175,11 @@ fn available_condition(
             || observed.recorded_external_members(&desired.identity).count()
                 == observed.status.members.len();
         if observed.status.guest && have_left {
-            let others = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
-            let others = others.collect::<Vec<_>>().join(", ");
+            let endpoints = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
+            let endpoints = endpoints.collect::<Vec<_>>().join(", ");
             let message = format!(
                 "size is 0: the managed members have left, and external members serve the \
-                 cluster: {others}"
+                 cluster: {endpoints}"
             );
             return new_condition(AVAILABLE, false, MOVED_OUT, message);
         }
@@ -194,25 +190,23 @@ fn available_condition(
         } else {
             "size is 0, and the PVCs are gone: the data is lost unless there is a backup"
         };
-        return new_condition(AVAILABLE, false, STOPPED, message.to_owned());
+        return new_condition(AVAILABLE, false, STOPPED, message);
     }
     if external_members::has_external_voters(desired, observed)
         && external_members::managed_voter_counts(desired, observed, gate).1 == 0
     {
         let message = "the managed members are not voters yet and serve no requests; only the external \
              members do";
-        return new_condition(AVAILABLE, false, JOINING, message.to_owned());
+        return new_condition(AVAILABLE, false, JOINING, message);
     }
     match &observed.membership {
         // The membership is known because a majority has just confirmed a read.
         Membership::Known { .. } | Membership::Withheld => {
             match no_space_message(desired, observed) {
-                None => new_condition(
-                    AVAILABLE,
-                    true,
-                    "QuorumHealthy",
-                    "a majority of voters is responding".to_owned(),
-                ),
+                None => {
+                    let message = "a majority of voters is responding";
+                    new_condition(AVAILABLE, true, "QuorumHealthy", message)
+                }
                 Some(message) => new_condition(AVAILABLE, false, "NoSpace", message),
             }
         }
@@ -257,7 +251,7 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
         reports.find(|(_, report)| report.iter().any(MemberReport::has_space_alarm))?;
     let member = desired.identity.member(*ordinal);
     let quota = desired.options.quota_bytes() >> 20;
-    let way_out = desired.defaults.raise_quota_advice();
+    let advice = desired.defaults.raise_quota_advice();
     let rest = match desired.defragmentation {
         Defragmentation::Automatic if desired.version.defragments_safely() => {
             "the operator defragments members and disarms the alarm"
@@ -270,7 +264,7 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
     };
     Some(format!(
         "the database of {member} has reached its quota of {quota} MiB, and etcd rejects \
-         writes: {way_out}, or delete keys and run `{COMPACT_COMMAND}`; then {rest}"
+         writes: {advice}, or delete keys and run `{COMPACT_COMMAND}`; then {rest}"
     ))
 }
 
@@ -294,12 +288,7 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &Outcome) -> C
             Some(next) => {
                 new_condition(PROGRESSING, true, next.reason(), format!("about to {next}"))
             }
-            None => new_condition(
-                PROGRESSING,
-                false,
-                "UpToDate",
-                "the cluster matches its spec".to_owned(),
-            ),
+            None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
         },
     }
 }
@@ -325,14 +314,14 @@ fn degraded_condition(
     now: Timestamp,
 ) -> Condition {
     if desired.deleting || is_stopped(desired, observed) {
-        let message = "the cluster is scaled to 0 or being deleted".to_owned();
+        let message = "the cluster is scaled to 0 or being deleted";
         return new_condition(DEGRADED, false, "UpToDate", message);
     }
     if let Some(waiting @ Waiting::Restoring { fault, .. }) = &plan.waiting {
         return condition_from_waiting(DEGRADED, *fault, waiting);
     }
     if has_unattributed_corruption(observed) {
-        return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE.to_owned());
+        return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE);
     }
     if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
         return first_start_condition(observed, plan, now);
@@ -363,7 +352,7 @@ fn degraded_condition(
     if let Some(message) = quota_above_volume_message(desired, observed) {
         return new_condition(DEGRADED, true, "QuotaAboveVolume", message);
     }
-    new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy".to_owned())
+    new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy")
 }
 
 /// Returns a warning if the user's quota exceeds the smallest volume. The disk would fill up, and the member crash,
@@ -385,24 +374,21 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
 /// Computes `Degraded` during the first start. Members get `MEMBER_START_TIMEOUT`, unless one has already exited with a
 /// known error.
 fn first_start_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
-    let lacks_something = |pod: &PodView| {
+    let has_known_error = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
         exit.is_some_and(|exit| ExitCause::of(&exit.message).is_some())
     };
     let is_old = |created: Option<Timestamp>| {
         created.is_some_and(|created| now.duration_since(created) >= MEMBER_START_TIMEOUT)
     };
-    let is_stuck = observed.pods.values().any(|pod| is_old(pod.created) || lacks_something(pod))
+    let is_stuck = observed.pods.values().any(|pod| is_old(pod.created) || has_known_error(pod))
         || observed.seeds.values().any(|seed| seed.failure.is_some())
         // A seed pod that fails is replaced, so only its PVC shows how long the bootstrap has been trying.
         || observed.status.cluster_id.is_none()
             && observed.claims.values().any(|it| it.first_seed.is_some() && is_old(it.created));
     match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
         Some(waiting) => condition_from_waiting(DEGRADED, true, waiting),
-        None => {
-            let message = "the initial members are starting".to_owned();
-            new_condition(DEGRADED, false, "Starting", message)
-        }
+        None => new_condition(DEGRADED, false, "Starting", "the initial members are starting"),
     }
 }
 
@@ -430,17 +416,21 @@ fn are_initial_pods_new(observed: &Observed, now: Timestamp) -> bool {
         && created.all(|it| it.is_some_and(|it| now.duration_since(it) < MEMBER_START_TIMEOUT))
 }
 
-/// Builds a condition with the reason and message of `waiting`.
 pub(super) fn condition_from_waiting(kind: &str, holds: bool, waiting: &Waiting) -> Condition {
     new_condition(kind, holds, waiting.reason(), waiting.to_string())
 }
 
-pub(crate) fn new_condition(kind: &str, holds: bool, reason: &str, message: String) -> Condition {
+pub(crate) fn new_condition(
+    kind: &str,
+    holds: bool,
+    reason: &str,
+    message: impl Into<String>,
+) -> Condition {
     Condition {
         type_: kind.to_owned(),
         status: if holds { "True" } else { "False" }.to_owned(),
         reason: reason.to_owned(),
-        message,
+        message: message.into(),
         last_transition_time: Time(Timestamp::UNIX_EPOCH),
         observed_generation: None,
     }
@@ -450,21 +440,15 @@ pub(crate) fn new_condition(kind: &str, holds: bool, reason: &str, message: Stri
 /// condition's status changed.
 pub(crate) fn set_transition_times(
     previous: &[Condition],
-    conditions: Vec<Condition>,
+    mut conditions: Vec<Condition>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
     let now = truncate_to_seconds(now);
+    for new in &mut conditions {
+        let before = previous.iter().find(|old| old.type_ == new.type_ && old.status == new.status);
+        new.last_transition_time = before.map_or(Time(now), |old| old.last_transition_time.clone());
+        new.observed_generation = generation;
+    }
     conditions
-        .into_iter()
-        .map(|mut condition| {
-            let before = previous
-                .iter()
-                .find(|old| old.type_ == condition.type_ && old.status == condition.status);
-            condition.last_transition_time =
-                before.map_or(Time(now), |old| old.last_transition_time.clone());
-            condition.observed_generation = generation;
-            condition
-        })
-        .collect()
 }

@@ -44,7 +44,7 @@ pub(super) fn tls_status(desired: &Desired, observed: &Observed) -> Option<TlsSt
 #[must_use]
 pub fn peer_connections(desired: &Desired, observed: &Observed) -> PeerConnections {
     let identity = &desired.identity;
-    let told = observed.membership.members().map(|members| {
+    let from_etcd = observed.membership.members().map(|members| {
         let urls = members.iter().flat_map(|member| &member.peer_urls);
         let ours = urls.filter(|url| identity.ordinal_of_url(url).is_some());
         ours.map(|url| url.starts_with("https://")).collect::<BTreeSet<bool>>()
@@ -54,12 +54,12 @@ pub fn peer_connections(desired: &Desired, observed: &Observed) -> PeerConnectio
         let urls = files.filter_map(|file| member_config::peer_url(file));
         urls.map(|url| url.starts_with("https://")).collect()
     };
-    let told = told.filter(|it| !it.is_empty());
+    let from_etcd = from_etcd.filter(|it| !it.is_empty());
     let status = &observed.status;
-    if told.is_none() && status.cluster_id.is_some() {
+    if from_etcd.is_none() && status.cluster_id.is_some() {
         return status.tls.as_ref().map(|it| it.peers).unwrap_or_default();
     }
-    let over_tls: BTreeSet<bool> = told.unwrap_or_else(written);
+    let over_tls: BTreeSet<bool> = from_etcd.unwrap_or_else(written);
     match (over_tls.contains(&true), over_tls.contains(&false)) {
         (true, true) => PeerConnections::Mixed,
         (true, false) => PeerConnections::Secure,

@@ -25,17 +25,15 @@ pub(super) fn host_member_statuses(
     desired: &Desired,
     host: &JoinTargetCluster,
 ) -> Vec<MemberStatus> {
-    let members = host.members.iter();
-    members
-        .map(|it| MemberStatus {
-            name: desired.identity.external_member_name(it.id, &it.name),
-            id: format!("{:x}", it.id),
-            role: MemberRole::Follower,
-            healthy: true,
-            endpoints: it.client_urls.clone(),
-            ..MemberStatus::default()
-        })
-        .collect()
+    let status = |it: &Member| MemberStatus {
+        name: desired.identity.external_member_name(it.id, &it.name),
+        id: format!("{:x}", it.id),
+        role: MemberRole::Follower,
+        healthy: true,
+        endpoints: it.client_urls.clone(),
+        ..MemberStatus::default()
+    };
+    host.members.iter().map(status).collect()
 }
 
 /// Returns the highest etcd version in the cluster being joined. Edits of `spec.version` are validated against it.
@@ -53,9 +51,9 @@ pub(super) fn is_guest(desired: &Desired, observed: &Observed, plan: &Plan) -> b
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || cluster_being_joined(observed, plan).is_some();
     };
-    let others = members.iter().any(|it| !is_managed(desired, it));
+    let has_external = members.iter().any(|it| !is_managed(desired, it));
     let ours = members.iter().any(|it| is_managed(desired, it));
-    others && (observed.status.guest || !ours)
+    has_external && (observed.status.guest || !ours)
 }
 
 /// Counts the managed members, including learners.

@@ -25,15 +25,11 @@ pub(super) fn compute_statuses(
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let Some(members) = observed.membership.members() else {
-        return observed
-            .status
-            .members
-            .iter()
-            .map(|member| match observed.membership {
-                Membership::Withheld => status_from_readiness(desired, observed, member, now),
-                _ => status_without_quorum(&desired.identity, observed, member, now),
-            })
-            .collect();
+        let update = |member: &MemberStatus| match observed.membership {
+            Membership::Withheld => status_from_readiness(desired, observed, member, now),
+            _ => status_without_quorum(&desired.identity, observed, member, now),
+        };
+        return observed.status.members.iter().map(update).collect();
     };
     let mut sorted: BTreeMap<(Option<u32>, u64), &Member> = BTreeMap::new();
     for member in members {
@@ -78,13 +74,11 @@ fn member_status(
         Some(_) if observed.leader() == Some(member.id) => MemberRole::Leader,
         Some(_) => MemberRole::Follower,
     };
-    let id = format!("{:x}", member.id);
-    let before = observed.status.members.iter().find(|old| old.id == id);
-    let db_size = report
-        .map(|report| debounce_db_size(report.db_size, before.and_then(|before| before.db_size)))
-        .or_else(|| before.and_then(|before| before.db_size));
+    let before = observed.recorded_member(member.id);
+    let old_size = before.and_then(|before| before.db_size);
+    let db_size = report.map(|report| debounce_db_size(report.db_size, old_size)).or(old_size);
     // A learner whose database is growing is slow, not stuck.
-    let gets_on = before.is_some_and(|before| db_size > before.db_size);
+    let is_growing = before.is_some_and(|before| db_size > before.db_size);
     let recorded = before.and_then(|before| before.volume.clone());
     let answered_on = ordinal
         .filter(|_| report.is_some())
@@ -94,14 +88,14 @@ fn member_status(
             Some(ordinal) => desired.identity.member(ordinal),
             None => desired.identity.external_member_name(member.id, &member.name),
         },
-        id,
+        id: format!("{:x}", member.id),
         role,
         learner: member.learner,
         healthy,
         last_seen: last_seen(before, report.is_some(), now),
         learner_since: member.learner.then(|| {
             let known = before.and_then(|before| before.learner_since.clone());
-            let known = known.filter(|_| !gets_on);
+            let known = known.filter(|_| !is_growing);
             known.unwrap_or_else(|| Time(truncate_to_seconds(now)))
         }),
         volume: answered_on.map(|claim| claim.uid.clone()).or(recorded),
@@ -196,10 +190,10 @@ fn status_from_readiness(
 
 /// Returns the previously reported database size until the real one differs by 10 % and 1 MiB, to avoid a status write
 /// on every reconcile.
-fn debounce_db_size(size: i64, told: Option<i64>) -> i64 {
+fn debounce_db_size(size: i64, previous: Option<i64>) -> i64 {
     const MIN_CHANGE_BYTES: i64 = 1 << 20;
-    match told {
-        Some(told) if (size - told).abs() < MIN_CHANGE_BYTES.max(told / 10) => told,
+    match previous {
+        Some(previous) if (size - previous).abs() < MIN_CHANGE_BYTES.max(previous / 10) => previous,
         _ => size,
     }
 }

@@ -62,35 +62,30 @@ pub fn compute_status(
         _ if seeded.is_some() => Phase::Creating,
         _ => compute_phase(desired, observed, &gate, settled),
     };
+    let joined = external_members::cluster_being_joined(observed, plan);
     let cluster_id = restored_cluster_id(desired, observed)
-        .or_else(|| external_members::cluster_being_joined(observed, plan).map(|it| it.id))
+        .or_else(|| joined.map(|it| it.id))
         .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
         .map(|id| format!("{id:x}"))
         .or_else(|| cluster_id(observed));
     EtcdClusterStatus {
         phase,
         ready_replicas: ready_replicas(desired, observed, &gate),
-        replicas: match &observed.membership {
-            Membership::Known { members, .. } => {
-                external_members::managed_member_count(desired, members)
-            }
-            Membership::Unknown { .. } | Membership::NotAsked | Membership::Withheld => {
-                previous.replicas
-            }
+        replicas: match observed.membership.members() {
+            Some(members) => external_members::managed_member_count(desired, members),
+            None => previous.replicas,
         },
         observed_generation: desired.generation,
         restore: restore::restore_status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
-        version: latest_version(observed).or_else(|| {
-            external_members::host_version(external_members::cluster_being_joined(observed, plan)?)
-        }),
+        version: latest_version(observed).or_else(|| external_members::host_version(joined?)),
         volume_size: largest_volume_size(observed),
         retention_policy: effective_retention_policy(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),
         endpoints: connections::client_endpoints(desired, observed),
         tls: connections::tls_status(desired, observed),
         selector: Some(pod_selector(&desired.identity)),
-        members: match (external_members::cluster_being_joined(observed, plan), seeded) {
+        members: match (joined, seeded) {
             (Some(host), _) => external_members::host_member_statuses(desired, host),
             (None, Some((cluster, volumes))) => {
                 members::seeded_member_statuses(&desired.identity, cluster, volumes)
@@ -185,19 +180,15 @@ pub fn provisional_status(
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let previous = &observed.status;
-    let members: Vec<MemberStatus> = previous
-        .members
-        .iter()
-        .map(|member| {
-            let seen = members::status_without_quorum(&desired.identity, observed, member, now);
-            MemberStatus {
-                healthy: member.healthy && is_member_responding(observed, &member.id),
-                message: seen.message.filter(|_| seen.last_seen.is_some()),
-                ..seen
-            }
-        })
-        .collect();
-    with_members(previous, members)
+    let members = previous.members.iter().map(|member| {
+        let seen = members::status_without_quorum(&desired.identity, observed, member, now);
+        MemberStatus {
+            healthy: member.healthy && is_member_responding(observed, &member.id),
+            message: seen.message.filter(|_| seen.last_seen.is_some()),
+            ..seen
+        }
+    });
+    with_members(previous, members.collect())
 }
 
 /// Whether the status lists a member as healthy although its pod is no longer running.
@@ -207,8 +198,7 @@ pub fn lists_stopped_members(
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
-    let mut members = status.members.iter();
-    members.any(|member| has_member_stopped(cluster.as_ref(), member, pods))
+    status.members.iter().any(|member| has_member_stopped(cluster.as_ref(), member, pods))
 }
 
 /// Returns the previous status, with members whose pods have stopped marked as unhealthy.
@@ -287,8 +277,7 @@ pub fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatu
     let leave_out = |status: &mut EtcdClusterStatus| {
         status.members.iter_mut().for_each(|it| it.message = None);
         status.restore.iter_mut().for_each(|it| it.message = None);
-        let conditions = status.conditions.iter_mut();
-        conditions.for_each(|it| it.message.clear());
+        status.conditions.iter_mut().for_each(|it| it.message.clear());
     };
     one != other && are_equal_ignoring(one, other, leave_out)
 }
@@ -340,11 +329,11 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
 fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
-    let is_told = match observed.status.pending_approvals.as_slice() {
+    let is_offered = match observed.status.pending_approvals.as_slice() {
         [] => legacy_messages::offers_recovery(&observed.status),
         approvals => approvals.iter().any(|it| it.annotation == RECOVERY_ANNOTATION),
     };
-    let known = known.filter(|_| is_told && !is_approval_expired(desired, observed, now));
+    let known = known.filter(|_| is_offered && !is_approval_expired(desired, observed, now));
     known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 
@@ -364,8 +353,7 @@ fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<
 
 /// Returns the names of the volumes retained by past and ongoing quorum recoveries.
 fn kept_volumes(observed: &Observed) -> Vec<String> {
-    let claims = observed.claims.values();
-    let kept = claims.filter(|claim| claim.kept == Some(DataRetention::Volume));
+    let kept = observed.claims.values().filter(|claim| claim.kept == Some(DataRetention::Volume));
     let kept = kept.filter_map(|claim| claim.volume.clone());
     let all: BTreeSet<String> = observed.status.kept_volumes.iter().cloned().chain(kept).collect();
     all.into_iter().collect()
@@ -379,7 +367,7 @@ fn is_settled(
     outcome: &Outcome,
     gate: &Gate,
 ) -> bool {
-    let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
+    let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     // A planned action without an outcome means that Kubernetes rejected it.
     let is_scheduled = plan.waiting.as_ref().is_some_and(Waiting::awaits_maintenance_window);
     matches!(outcome, Outcome::Nothing)
@@ -387,31 +375,25 @@ fn is_settled(
         && plan.on_hold.is_none()
         && (desired.downgrade.is_none() || is_scheduled)
         && plan.waiting.as_ref().is_none_or(|it| is_scheduled || it.is_spec_rejected())
-        && external_members::managed_voter_counts(desired, observed, gate).0 == wanted
+        && external_members::managed_voter_counts(desired, observed, gate).0 == size
 }
 
 /// Returns the highest etcd version that a member runs. Includes the recorded version unless all members respond.
 fn latest_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
-    let reported: Vec<&String> = members
-        .iter()
-        .filter_map(|member| observed.report_of(member.id))
-        .map(|report| &report.version)
-        .collect();
+    let reports = members.iter().filter_map(|member| observed.report_of(member.id));
+    let reported: Vec<&String> = reports.map(|report| &report.version).collect();
     let all_answer = !members.is_empty() && reported.len() == members.len();
     let recorded = observed.status.version.iter().filter(|_| !all_answer);
-    recorded
-        .chain(reported)
-        .filter_map(|text| text.parse::<EtcdVersion>().ok())
-        .max()
-        .map(|version| version.to_string())
+    let versions = recorded.chain(reported).filter_map(|text| text.parse::<EtcdVersion>().ok());
+    versions.max().map(|version| version.to_string())
 }
 
 fn compute_phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> Phase {
     let previous = observed.status.phase;
-    let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
+    let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
-    let is_complete = voters == wanted;
+    let is_complete = voters == size;
     let has_joined = observed.status.guest && healthy > 0;
     if desired.deleting {
         Phase::Deleting

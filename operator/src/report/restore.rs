@@ -33,11 +33,8 @@ pub(super) fn restore_status(
     let new = RestoreStatus { request, requested_at: time.clone(), ..RestoreStatus::default() };
     if let Some(why) = request::rejection_message(desired, observed, now) {
         let restore = request::current_request_status(observed).cloned().unwrap_or(new);
-        return Some(RestoreStatus {
-            phase: RestorePhase::Rejected,
-            message: Some(why),
-            ..restore
-        });
+        let message = Some(why);
+        return Some(RestoreStatus { phase: RestorePhase::Rejected, message, ..restore });
     }
     // A restore that has started outlives its annotation.
     let has_started =
@@ -45,18 +42,15 @@ pub(super) fn restore_status(
     let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
     let current =
         request::current_request_status(observed).cloned().or(started.clone()).unwrap_or(new);
-    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let runs = observed.replicas() > 0;
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
             Some(in_progress_status(desired, observed, plan, current))
         }
         Some(Waiting::RestorePending { why, fault: true }) => {
             let blocked_since = current.blocked_since.clone().or(time);
-            Some(RestoreStatus {
-                blocked_since,
-                message: Some(why.clone()),
-                ..pending_status(current)
-            })
+            let message = Some(why.clone());
+            Some(RestoreStatus { blocked_since, message, ..pending_status(current) })
         }
         _ if observed.restore_request.is_some() => Some(pending_status(current)),
         // A new cluster is waiting for something other than its restore.
@@ -66,11 +60,8 @@ pub(super) fn restore_status(
 }
 
 fn pending_status(restore: RestoreStatus) -> RestoreStatus {
-    RestoreStatus {
-        request: restore.request,
-        requested_at: restore.requested_at,
-        ..RestoreStatus::default()
-    }
+    let RestoreStatus { request, requested_at, .. } = restore;
+    RestoreStatus { request, requested_at, ..RestoreStatus::default() }
 }
 
 fn in_progress_status(

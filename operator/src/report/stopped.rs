@@ -56,22 +56,21 @@ pub fn quorum_lost_status(
         trouble: None,
         advice: None,
     };
-    let mut news = vec![
+    let mut all = vec![
         conditions::new_condition(AVAILABLE, false, QUORUM_LOST, waiting.to_string()),
         conditions::condition_from_waiting(PROGRESSING, true, &waiting),
         conditions::condition_from_waiting(DEGRADED, true, &waiting),
         conditions::ready_condition(Phase::Failed, false),
     ];
-    let others = previous.conditions.iter();
-    let others =
-        others.filter(|it| ![AVAILABLE, PROGRESSING, DEGRADED, READY].contains(&&*it.type_));
-    news.extend(others.cloned());
+    let rest = previous.conditions.iter();
+    let rest = rest.filter(|it| ![AVAILABLE, PROGRESSING, DEGRADED, READY].contains(&&*it.type_));
+    all.extend(rest.cloned());
     let generation = previous.observed_generation;
     let marked = mark_stopped_members(cluster, previous, pods, now);
     let members = marked.members.iter().cloned().map(mark_without_quorum);
     EtcdClusterStatus {
         phase: Phase::Failed,
-        conditions: conditions::set_transition_times(&previous.conditions, news, generation, now),
+        conditions: conditions::set_transition_times(&previous.conditions, all, generation, now),
         ..with_members(&marked, members.collect())
     }
 }

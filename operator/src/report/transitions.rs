@@ -14,19 +14,21 @@ pub struct Transition {
     pub fault: bool,
     /// The stable, machine-readable event reason.
     pub reason: String,
-    /// The human-readable event message.
     pub message: String,
     /// The name of the affected member, if any.
     pub member: Option<String>,
 }
 
+impl Transition {
+    fn new(fault: bool, reason: &str, message: &str) -> Self {
+        Self { fault, reason: reason.to_owned(), message: message.to_owned(), member: None }
+    }
+}
+
 /// Returns the reportable changes from `before` to `after`.
 #[must_use]
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
-    let available = availability_transition(
-        find_condition(before, AVAILABLE),
-        find_condition(after, AVAILABLE),
-    );
+    let available = availability_transition(before, after);
     let degraded = health_transition(before, after);
     let unused = unused_approval_transition(before, after);
     let backups = backup_transition(before, after);
@@ -54,57 +56,41 @@ fn certificate_transition(
 /// Builds the transition for a changed condition, with the reason `bad` if it is now false and `good` if it is true.
 fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
-    Transition {
-        fault,
-        reason: if fault { bad } else { good }.to_owned(),
-        message: is.message.clone(),
-        member: None,
-    }
+    Transition::new(fault, if fault { bad } else { good }, &is.message)
 }
 
 fn unused_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
-    (after.unused_approvals > before.unused_approvals).then(|| Transition {
-        fault: false,
-        reason: "ApprovalUnused".to_owned(),
-        message: "the quorum recovery approval was for an outage that is over and is ignored from \
-             now on; you can remove its annotation"
-            .to_owned(),
-        member: None,
-    })
+    let message = "the quorum recovery approval was for an outage that is over and is ignored from \
+         now on; you can remove its annotation";
+    (after.unused_approvals > before.unused_approvals)
+        .then(|| Transition::new(false, "ApprovalUnused", message))
 }
 
 /// The reason of the `Available` condition during bootstrap. The first release wrote `NotFormed` instead.
 const BOOTSTRAPPING: &str = "Bootstrapping";
 
 fn availability_transition(
-    before: Option<&Condition>,
-    after: Option<&Condition>,
+    before: &EtcdClusterStatus,
+    after: &EtcdClusterStatus,
 ) -> Option<Transition> {
-    let after = after?;
+    let (before, after) = (find_condition(before, AVAILABLE), find_condition(after, AVAILABLE)?);
     let was = before.map_or(BOOTSTRAPPING, |before| before.reason.as_str());
     if was == after.reason {
         return None;
     }
-    let news = |fault, reason: &str| {
-        Some(Transition {
-            fault,
-            reason: reason.to_owned(),
-            message: after.message.clone(),
-            member: None,
-        })
-    };
+    let event = |fault, reason: &str| Some(Transition::new(fault, reason, &after.message));
     match (was, after.reason.as_str()) {
-        (BOOTSTRAPPING | "NotFormed", "QuorumHealthy") => news(false, "ClusterFormed"),
-        ("Stopped" | RESUMING, "QuorumHealthy") => news(false, "ClusterResumed"),
-        (RESTORING, "QuorumHealthy") => news(false, "ClusterRestored"),
-        (JOINING, "QuorumHealthy") => news(false, "ClusterJoined"),
-        (_, "QuorumHealthy") => news(false, "QuorumRestored"),
-        (_, reason @ ("Stopped" | "Deleting" | RESTORING | MOVED_OUT)) => news(false, reason),
+        (BOOTSTRAPPING | "NotFormed", "QuorumHealthy") => event(false, "ClusterFormed"),
+        ("Stopped" | RESUMING, "QuorumHealthy") => event(false, "ClusterResumed"),
+        (RESTORING, "QuorumHealthy") => event(false, "ClusterRestored"),
+        (JOINING, "QuorumHealthy") => event(false, "ClusterJoined"),
+        (_, "QuorumHealthy") => event(false, "QuorumRestored"),
+        (_, reason @ ("Stopped" | "Deleting" | RESTORING | MOVED_OUT)) => event(false, reason),
         (_, BOOTSTRAPPING | RESUMING | JOINING) => None,
-        (_, reason) => news(true, reason),
+        (_, reason) => event(true, reason),
     }
 }
 
@@ -113,33 +99,24 @@ fn health_transition(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> O
     let was = find_condition(before, DEGRADED).filter(|was| was.status == "True");
     let lost = find_condition(after, AVAILABLE).is_some_and(|it| it.reason == "QuorumLost");
     if now.status != "True" {
-        return was.map(|_| Transition {
-            fault: false,
-            reason: "Recovered".to_owned(),
-            message: now.message.clone(),
-            member: None,
-        });
+        return was.map(|_| Transition::new(false, "Recovered", &now.message));
     }
-    let sick = first_unhealthy_voter(after);
-    let was_sick = first_unhealthy_voter(before);
+    let unhealthy = first_unhealthy_voter(after);
+    let was_unhealthy = first_unhealthy_voter(before);
     let same_reason = was.is_some_and(|was| was.reason == now.reason);
-    let same = same_reason && sick == was_sick;
+    let same = same_reason && unhealthy == was_unhealthy;
     // Quorum loss has its own event, so the unhealthy members are not reported separately.
     (!same && !lost).then(|| Transition {
-        fault: true,
-        reason: now.reason.clone(),
-        message: now.message.clone(),
-        member: sick.map(str::to_owned),
+        member: unhealthy.map(str::to_owned),
+        ..Transition::new(true, &now.reason, &now.message)
     })
 }
 
 fn first_unhealthy_voter(status: &EtcdClusterStatus) -> Option<&str> {
-    let mut members = status.members.iter();
-    let sick = members.find(|member| !member.healthy && !member.learner);
-    sick.map(|member| member.name.as_str())
+    let unhealthy = status.members.iter().find(|member| !member.healthy && !member.learner);
+    unhealthy.map(|member| member.name.as_str())
 }
 
 fn find_condition<'a>(status: &'a EtcdClusterStatus, kind: &str) -> Option<&'a Condition> {
-    let mut conditions = status.conditions.iter();
-    conditions.find(|condition| condition.type_ == kind)
+    status.conditions.iter().find(|condition| condition.type_ == kind)
 }

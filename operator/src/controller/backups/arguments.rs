@@ -14,15 +14,14 @@ use crate::{
     validate::SpecForBackups,
 };
 
-/// Returns the agent arguments that follow from the backup, its cluster and the attempt.
 pub(super) fn optional_backup_args(
     backup: &EtcdBackup,
-    goes_by: &SpecForBackups<'_>,
+    effective: &SpecForBackups<'_>,
     attempt: &BackupAttempt,
 ) -> Vec<String> {
-    let cluster = &*goes_by.cluster;
+    let cluster = &*effective.cluster;
     [
-        retention_args(backup, goes_by),
+        retention_args(backup, effective),
         cluster_since_args(cluster),
         only_found_args(attempt),
         history_args(cluster),
@@ -32,9 +31,9 @@ pub(super) fn optional_backup_args(
 }
 
 /// Returns `--keep` with the retention policy if the backup is scheduled and pruning is allowed.
-fn retention_args(backup: &EtcdBackup, goes_by: &SpecForBackups<'_>) -> Vec<String> {
-    let options = goes_by.cluster.spec.backup.as_ref();
-    let prunes = goes_by.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+fn retention_args(backup: &EtcdBackup, effective: &SpecForBackups<'_>) -> Vec<String> {
+    let options = effective.cluster.spec.backup.as_ref();
+    let prunes = effective.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
     let rule = options.filter(|_| prunes).map(|it| &it.keep);
     let rule = rule.map(|rule| ["--keep".to_owned(), json!(rule).to_string()]);
     rule.into_iter().flatten().collect()
@@ -43,26 +42,26 @@ fn retention_args(backup: &EtcdBackup, goes_by: &SpecForBackups<'_>) -> Vec<Stri
 /// Returns `--cluster-since`, so that the agent ignores backups of an earlier cluster with the same name.
 fn cluster_since_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
-    let words = created.map(|created| vec!["--cluster-since".to_owned(), created]);
-    words.unwrap_or_default()
+    let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
+    args.unwrap_or_default()
 }
 
 /// Returns `--only-found` if the backup predates the cluster, so that the agent looks it up and takes no new one.
 fn only_found_args(attempt: &BackupAttempt) -> Vec<String> {
-    let word = attempt.only_found.then(|| "--only-found".to_owned());
-    word.into_iter().collect()
+    let flag = attempt.only_found.then(|| "--only-found".to_owned());
+    flag.into_iter().collect()
 }
 
 /// Returns `--recoveries`, which identifies the history within which revisions order backups, and the log retention in
 /// `--log-hours`.
 fn history_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
-    let mut words =
+    let mut args =
         vec!["--recoveries".to_owned(), super::recovery_guard::recovery_count(cluster).to_string()];
     if let Some(hours) = continuous.and_then(|it| it.retention_hours()) {
-        words.extend(["--log-hours".to_owned(), hours.to_string()]);
+        args.extend(["--log-hours".to_owned(), hours.to_string()]);
     }
-    words
+    args
 }
 
 fn encoding_args(cluster: &EtcdCluster) -> Vec<String> {
@@ -78,18 +77,16 @@ pub(super) async fn restore_preflight_args(
     backups: &Api<EtcdBackup>,
 ) -> kube::Result<Vec<String>> {
     let before = backup.annotations().get(BEFORE_RESTORE_ANNOTATION);
-    let Some((_, goal)) = before.and_then(|it| it.split_once('/')) else {
-        return Ok(Vec::new());
-    };
+    let Some((_, goal)) = before.and_then(|it| it.split_once('/')) else { return Ok(Vec::new()) };
     if goal == LATEST_TARGET {
         return Ok(vec!["--opens".to_owned(), goal.to_owned()]);
     }
-    if let Some(moment) = goal.strip_prefix(TARGET_PREFIX) {
-        return Ok(vec!["--leads-to".to_owned(), moment.to_owned()]);
+    if let Some(target) = goal.strip_prefix(TARGET_PREFIX) {
+        return Ok(vec!["--leads-to".to_owned(), target.to_owned()]);
     }
     // The cache drops the location of completed backups.
     let status = backups.get_opt(goal).await?.and_then(|it| it.status);
-    let whose = status.filter(|it| it.is_encrypted()).and_then(|it| it.cluster);
-    let words = whose.map(|whose| ["--opens", goal, "--opens-of", &whose].map(str::to_owned));
-    Ok(words.into_iter().flatten().collect())
+    let cluster = status.filter(|it| it.is_encrypted()).and_then(|it| it.cluster);
+    let args = cluster.map(|cluster| ["--opens", goal, "--opens-of", &cluster].map(str::to_owned));
+    Ok(args.into_iter().flatten().collect())
 }

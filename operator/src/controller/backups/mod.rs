@@ -18,7 +18,7 @@ use std::{
 use futures::{StreamExt, future::Shared};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
-    Api, Resource, ResourceExt,
+    Api, ResourceExt,
     api::{Patch, PatchParams},
     runtime::{
         Controller,
@@ -39,6 +39,7 @@ use crate::{
     cluster::identity::{ClusterIdentity, domain_from_status},
     error::{error_chain, permanent_rejection},
     execute::{create_agent_pod, delete_by_uid, write_status},
+    k8s::object::Namespaced,
     observe::{
         AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
         CachesSynced, DrillCluster, Stores, agent_pod_view, is_owned_by,
@@ -69,7 +70,7 @@ pub(super) struct BackupContext {
     pub(super) filled: CachesSynced,
     pub(super) pods: Store<Pod>,
     pub(super) backups: Store<EtcdBackup>,
-    pub(super) turns: BackupSlots,
+    pub(super) slots: BackupSlots,
     pub(super) priority: priority::BackupPriority,
 }
 
@@ -82,19 +83,17 @@ const POD_CACHE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A retryable error in the reconcile of an EtcdBackup.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum BackupReconcileError {
+pub(super) enum BackupError {
     #[error(transparent)]
     Closed(#[from] CachesClosed),
     #[error("failed to {0}")]
     Kubernetes(&'static str, #[source] kube::Error),
 }
 
-impl BackupReconcileError {
+impl BackupError {
     /// Returns a message for the user if the API server rejected the pod and retrying cannot help.
     fn rejection_message(&self) -> Option<String> {
-        let Self::Kubernetes(_, error) = self else {
-            return None;
-        };
+        let Self::Kubernetes(_, error) = self else { return None };
         // An unavailable admission webhook rejects every request until it is restored.
         let kube::Error::Api(answer) = error else { return None };
         let is_refused =
@@ -129,11 +128,7 @@ where
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the controller requires this signature")]
-fn on_error(
-    backup: Arc<EtcdBackup>,
-    failed: &BackupReconcileError,
-    _: Arc<BackupContext>,
-) -> Requeue {
+fn on_error(backup: Arc<EtcdBackup>, failed: &BackupError, _: Arc<BackupContext>) -> Requeue {
     let (namespace, backup, error) = (backup.namespace(), backup.name_any(), error_chain(failed));
     warn!(namespace, backup, error, "failed to reconcile EtcdBackup, retrying");
     Requeue::requeue(RETRY_DELAY)
@@ -142,7 +137,7 @@ fn on_error(
 async fn reconcile(
     backup: Arc<EtcdBackup>,
     context: Arc<BackupContext>,
-) -> Result<Requeue, BackupReconcileError> {
+) -> Result<Requeue, BackupError> {
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(Requeue::await_change());
     }
@@ -151,8 +146,8 @@ async fn reconcile(
     let name = &backup.spec.cluster_ref.name;
     let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
     let set = context.stores.stateful_set(name, &namespace);
-    let goes_by = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
-    let cluster = goes_by.as_ref().map(|it| &*it.cluster);
+    let effective = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
+    let cluster = effective.as_ref().map(|it| &*it.cluster);
     let pod = context.last_attempt_pod(&backup, &namespace, cluster);
     let cluster_id = context.cluster_id(&backup, cluster).await?;
     let seen = ObservedBackup {
@@ -167,7 +162,7 @@ async fn reconcile(
     }
     let now = context.backend.clock.now();
     let mut step = backup::next_backup_step(&seen, now);
-    if let (Some(attempt), Some(goes_by)) = (&step.start, &goes_by) {
+    if let (Some(attempt), Some(effective)) = (&step.start, &effective) {
         let is_missing = pod.is_none() && attempt.number > 1;
         if let Err(other) = context.acquire_backup_slot(&backup) {
             let why = format!("waiting for EtcdBackup {other} to finish");
@@ -176,7 +171,7 @@ async fn reconcile(
             || (is_missing && context.has_live_pod(&backup, attempt.number - 1).await?)
         {
             return Ok(Requeue::requeue(RETRY_DELAY));
-        } else if let Err(failed) = context.create_backup_pod(&backup, goes_by, attempt).await {
+        } else if let Err(failed) = context.create_backup_pod(&backup, effective, attempt).await {
             context.release_backup_slot(&backup);
             let why = failed.rejection_message().ok_or(failed)?;
             step = backup::blocked_backup_step(&seen, why, true, now);
@@ -202,33 +197,34 @@ async fn reconcile(
 }
 
 impl BackupContext {
-    fn api<K>(&self, namespace: &str) -> Api<K>
-    where
-        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
-    {
+    fn api<K: Namespaced>(&self, namespace: &str) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), namespace)
+    }
+
+    async fn read_live_backup(
+        &self,
+        backup: &EtcdBackup,
+    ) -> Result<Option<EtcdBackup>, BackupError> {
+        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        backups.get_opt(&backup.name_any()).await.map_err(failed_to("read the backup"))
     }
 
     /// Whether the cached backup has the API server's current `resourceVersion`. In a stale cache, a completed backup
     /// can look like one that lost its pod.
-    async fn is_cache_current(&self, backup: &EtcdBackup) -> Result<bool, BackupReconcileError> {
-        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
-        let live = backups.get_opt(&backup.name_any()).await;
-        let live = live.map_err(kube_error_context("read the backup"))?;
+    async fn is_cache_current(&self, backup: &EtcdBackup) -> Result<bool, BackupError> {
+        let live = self.read_live_backup(backup).await?;
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
     /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads it from the API server, because the cache
     /// drops the cluster ID of finished backups.
-    async fn is_superseded(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupReconcileError> {
+    async fn is_superseded(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupError> {
         let cached = seen.backup;
         let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
         if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
             return Ok(false);
         }
-        let backups: Api<EtcdBackup> = self.api(&cached.namespace().unwrap_or_default());
-        let live = backups.get_opt(&cached.name_any()).await;
-        let live = live.map_err(kube_error_context("read the backup"))?;
+        let live = self.read_live_backup(cached).await?;
         Ok(live.is_some_and(|it| backup::is_superseded(&ObservedBackup { backup: &it, ..*seen })))
     }
 
@@ -238,7 +234,7 @@ impl BackupContext {
         &self,
         backup: &EtcdBackup,
         cluster: Option<&EtcdCluster>,
-    ) -> Result<Option<String>, BackupReconcileError> {
+    ) -> Result<Option<String>, BackupError> {
         let id = |cluster: &EtcdCluster| cluster.status.as_ref()?.cluster_id.clone();
         let (cached, status) = (cluster.and_then(id), backup.status.as_ref());
         let noted = status.and_then(|it| it.cluster_id.as_ref());
@@ -247,7 +243,7 @@ impl BackupContext {
         }
         let clusters: Api<EtcdCluster> = self.api(&backup.namespace().unwrap_or_default());
         let live = clusters.get_opt(&backup.spec.cluster_ref.name).await;
-        let live = live.map_err(kube_error_context("read the cluster"))?;
+        let live = live.map_err(failed_to("read the cluster"))?;
         Ok(live.as_ref().and_then(id))
     }
 
@@ -262,44 +258,40 @@ impl BackupContext {
             && !own.starts_with(&log_backup_prefix(&of[1]));
         self.priority.request_start(&of, &own, is_scheduled)?;
         let pods = self.pods.state();
-        let others = pods.iter().filter_map(|pod| {
+        let other_pods = pods.iter().filter_map(|pod| {
             let works_for = pod.labels().get(BACKUP_LABEL)?;
             let is_theirs =
                 pod.namespace().as_ref() == Some(&of[0]) && cluster_of_backup(pod) == Some(&of[1]);
             (is_theirs && *works_for != own).then(|| (works_for, agent_pod_view(pod)))
         });
-        let mut at_work = others
+        let mut running = other_pods
             .filter(|(_, pod)| !pod.terminating && matches!(pod.state, AgentState::Running { .. }));
-        if let Some((other, _)) = at_work.next() {
+        if let Some((other, _)) = running.next() {
             return Err(other.clone());
         }
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        turns.retain(|_, (_, since)| since.elapsed() < POD_CACHE_TIMEOUT);
-        match turns.get(&of) {
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        slots.retain(|_, (_, since)| since.elapsed() < POD_CACHE_TIMEOUT);
+        match slots.get(&of) {
             Some((other, _)) if *other != own => Err(other.clone()),
             _ => {
-                turns.insert(of, (own, Instant::now()));
+                slots.insert(of, (own, Instant::now()));
                 Ok(())
             }
         }
     }
 
     fn release_backup_slot(&self, backup: &EtcdBackup) {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let (own, of) = (backup.name_any(), cluster_key(backup));
-        turns.retain(|key, (name, _)| *key != of || *name != own);
+        slots.retain(|key, (name, _)| *key != of || *name != own);
     }
 
     /// Whether the API server has a pod for `attempt` that the cache does not show yet. Treating it as lost would start
     /// one attempt after another.
-    async fn has_live_pod(
-        &self,
-        backup: &EtcdBackup,
-        attempt: u32,
-    ) -> Result<bool, BackupReconcileError> {
+    async fn has_live_pod(&self, backup: &EtcdBackup, attempt: u32) -> Result<bool, BackupError> {
         let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
-        let pod = pods.get_opt(&name).await.map_err(kube_error_context("read the pod"))?;
+        let pod = pods.get_opt(&name).await.map_err(failed_to("read the pod"))?;
         let uid = backup.uid().unwrap_or_default();
         let own = pod.filter(|pod| is_owned_by(pod, &uid));
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
@@ -334,10 +326,10 @@ impl BackupContext {
     async fn create_backup_pod(
         &self,
         backup: &EtcdBackup,
-        goes_by: &SpecForBackups<'_>,
+        effective: &SpecForBackups<'_>,
         attempt: &BackupAttempt,
-    ) -> Result<(), BackupReconcileError> {
-        let cluster = &*goes_by.cluster;
+    ) -> Result<(), BackupError> {
+        let cluster = &*effective.cluster;
         let identity = ClusterIdentity {
             name: cluster.name_any(),
             namespace: cluster.namespace().unwrap_or_default(),
@@ -347,10 +339,9 @@ impl BackupContext {
             volumes: None,
         };
         let spare = self.drill_protection_args(cluster, &identity).await?;
-        let way_back =
+        let preflight =
             arguments::restore_preflight_args(backup, &self.api(&identity.namespace)).await;
-        let way_back =
-            way_back.map_err(kube_error_context("read the backup that is to be restored"))?;
+        let preflight = preflight.map_err(failed_to("read the backup that is to be restored"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {
@@ -362,7 +353,7 @@ impl BackupContext {
             template: &cluster.spec.pod_template,
             resources: &with_snapshot_storage(&cluster.spec.resources, size),
             tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
-            more: [arguments::optional_backup_args(backup, goes_by, attempt), spare, way_back]
+            more: [arguments::optional_backup_args(backup, effective, attempt), spare, preflight]
                 .concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
@@ -377,7 +368,7 @@ impl BackupContext {
         let pod = with_pull_policy(pod, self.pull_policy.as_deref());
         let made =
             create_agent_pod(&self.api(&identity.namespace), pod, &cluster.spec.resources).await;
-        if made.map_err(kube_error_context("create the pod"))? {
+        if made.map_err(failed_to("create the pod"))? {
             let (namespace, member) = (identity.namespace, &attempt.member);
             let pod = backup_pod_name(&backup.name_any(), attempt.number);
             info!(namespace, pod, member, "backing up");
@@ -391,13 +382,13 @@ impl BackupContext {
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,
-    ) -> Result<Vec<String>, BackupReconcileError> {
+    ) -> Result<Vec<String>, BackupError> {
         if cluster.spec.backup.as_ref().is_none_or(|it| it.drill.is_none()) {
             return Ok(Vec::new());
         }
         let clusters: Api<EtcdCluster> = self.api(&identity.namespace);
         let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
-        let drill = drill.map_err(kube_error_context("read the restore drill's EtcdCluster"))?;
+        let drill = drill.map_err(failed_to("read the restore drill's EtcdCluster"))?;
         let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
@@ -408,7 +399,7 @@ impl BackupContext {
         &self,
         backup: Arc<EtcdBackup>,
         status: &EtcdBackupStatus,
-    ) -> Result<Arc<EtcdBackup>, BackupReconcileError> {
+    ) -> Result<Arc<EtcdBackup>, BackupError> {
         // A backup that was found in the store predates this object.
         let found = status.completed.as_ref().map(|it| it.0);
         let time = backup.requested_at().into_iter().chain(found).min();
@@ -426,7 +417,7 @@ impl BackupContext {
         match backups.patch(&backup.name_any(), &params, &patch).await {
             Ok(noted) => Ok(Arc::new(noted)),
             Err(kube::Error::Api(answer)) if [403, 404].contains(&answer.code) => Ok(backup),
-            Err(error) => Err(kube_error_context("record the time of the backup")(error)),
+            Err(error) => Err(failed_to("record the time of the backup")(error)),
         }
     }
 
@@ -436,7 +427,7 @@ impl BackupContext {
         &self,
         backup: &EtcdBackup,
         status: &EtcdBackupStatus,
-    ) -> Result<bool, BackupReconcileError> {
+    ) -> Result<bool, BackupError> {
         let seen = json!({"uid": backup.uid(), "resourceVersion": backup.resource_version()});
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
         match write_status(&backups, &backup.name_any(), seen, status).await {
@@ -454,9 +445,7 @@ impl BackupContext {
                 let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
                 Box::pin(self.write_backup_status(backup, &status)).await
             }
-            written => {
-                written.map(|_| true).map_err(kube_error_context("write the status of the backup"))
-            }
+            written => written.map(|_| true).map_err(failed_to("write the status of the backup")),
         }
     }
 
@@ -466,7 +455,7 @@ impl BackupContext {
         &self,
         backup: Arc<EtcdBackup>,
         step: &backup::BackupStep,
-    ) -> Result<Arc<EtcdBackup>, BackupReconcileError> {
+    ) -> Result<Arc<EtcdBackup>, BackupError> {
         self.delete_obsolete_backups(&backup, &step.pruned).await?;
         self.release_backup_slot(&backup);
         match step.status.phase {
@@ -481,14 +470,14 @@ impl BackupContext {
         &self,
         backup: &EtcdBackup,
         pruned: &[String],
-    ) -> Result<(), BackupReconcileError> {
+    ) -> Result<(), BackupError> {
         let namespace = backup.namespace().unwrap_or_default();
         let is_sibling = |other: &EtcdBackup| {
             other.spec.cluster_ref == backup.spec.cluster_ref
                 && other.namespace() == backup.namespace()
                 && other.uid() != backup.uid()
         };
-        let stands_for_nothing = |other: &EtcdBackup| {
+        let is_obsolete = |other: &EtcdBackup| {
             let phase = other.status.as_ref().map(|it| it.phase);
             // Keep a failed copy: it records where its data may be.
             let is_copy = || {
@@ -502,26 +491,22 @@ impl BackupContext {
         };
         let known = self.backups.state();
         let gone = known.iter().filter(|it| it.annotations().contains_key(SCHEDULED_ANNOTATION));
-        for other in gone.filter(|it| is_sibling(it) && stands_for_nothing(it)) {
+        for other in gone.filter(|it| is_sibling(it) && is_obsolete(it)) {
             self.delete_backup(other).await?;
         }
         Ok(())
     }
 
-    async fn delete_backup(&self, backup: &EtcdBackup) -> Result<(), BackupReconcileError> {
+    async fn delete_backup(&self, backup: &EtcdBackup) -> Result<(), BackupError> {
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
         let deleted = delete_by_uid(&backups, &backup.name_any(), backup.uid()).await;
-        deleted.map_err(kube_error_context("delete an earlier EtcdBackup"))
+        deleted.map_err(failed_to("delete an earlier EtcdBackup"))
     }
 
-    async fn delete_pod(
-        &self,
-        namespace: &str,
-        pod: &AgentPod,
-    ) -> Result<(), BackupReconcileError> {
+    async fn delete_pod(&self, namespace: &str, pod: &AgentPod) -> Result<(), BackupError> {
         let uid = Some(pod.uid.clone());
         let deleted = delete_by_uid::<Pod>(&self.api(namespace), &pod.name, uid).await;
-        deleted.map_err(kube_error_context("delete the pod"))
+        deleted.map_err(failed_to("delete the pod"))
     }
 }
 
@@ -537,12 +522,11 @@ fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
     [backup.namespace().unwrap_or_default(), name]
 }
 
-fn kube_error_context(what: &'static str) -> impl FnOnce(kube::Error) -> BackupReconcileError {
-    move |error| BackupReconcileError::Kubernetes(what, error)
+fn failed_to(what: &'static str) -> impl FnOnce(kube::Error) -> BackupError {
+    move |error| BackupError::Kubernetes(what, error)
 }
 
 /// Whether the cluster's client endpoints use TLS.
 fn serves_tls(cluster: &EtcdCluster) -> bool {
-    let endpoints = cluster.status.iter().flat_map(|it| &it.endpoints);
-    endpoints.into_iter().any(|url| url.starts_with("https://"))
+    cluster.status.iter().flat_map(|it| &it.endpoints).any(|url| url.starts_with("https://"))
 }

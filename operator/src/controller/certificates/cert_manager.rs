@@ -64,13 +64,13 @@ pub(super) struct IssuanceResult {
     /// Whether cert-manager is expected to issue a new certificate soon.
     pub(super) is_awaited: bool,
     /// The reason why issuance is overdue. The previous certificate may still be usable.
-    pub(super) trouble: Option<String>,
+    pub(super) problem: Option<String>,
 }
 
 impl IssuanceResult {
     /// Wraps a certificate from a user-provided Secret, for which no issuance is pending.
     pub(super) fn from_user_secret(own: Result<ExternalCertificate, String>) -> Self {
-        Self { own, is_awaited: false, trouble: None }
+        Self { own, is_awaited: false, problem: None }
     }
 
     fn from_error(why: String) -> Self {
@@ -92,7 +92,7 @@ impl CertificateReconciler<'_> {
             }
             // Members keep their current certificate.
             Err(CertificateError::Refused(why)) => return Ok(IssuanceResult::from_error(why)),
-            Err(trouble) => return Err(trouble),
+            Err(error) => return Err(error),
         };
         let name = self.desired.identity.server_certificate_name();
         let status = certificate.and_then(|it| it.status).unwrap_or_default();
@@ -101,16 +101,16 @@ impl CertificateReconciler<'_> {
         let pending = issuing.or(unready);
         let waited = pending.and_then(|it| Some(self.now().duration_since(it.since?)));
         let IssuerReference { kind, name: signer, .. } = issuer;
-        let said = pending.map_or("no status reported", |it| it.message.as_str());
+        let detail = pending.map_or("no status reported", |it| it.message.as_str());
         let why = format!(
-            "cert-manager has not signed Certificate {name} for {kind} {signer} yet: {said}; \
+            "cert-manager has not signed Certificate {name} for {kind} {signer} yet: {detail}; \
              see `kubectl describe certificaterequests`"
         );
         let secret = self.api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();
         let is_late = waited.is_some_and(|it| it >= ISSUANCE_TIMEOUT);
         Ok(IssuanceResult {
-            trouble: (is_awaited && is_late).then(|| why.clone()),
+            problem: (is_awaited && is_late).then(|| why.clone()),
             own: secret.map_or(Err(why), |it| self.validate_certificate_secret(&name, &it)),
             is_awaited: is_awaited && !is_late,
         })
@@ -121,17 +121,13 @@ impl CertificateReconciler<'_> {
         &self,
         issuer: &IssuerReference,
     ) -> Result<Option<Certificate>, CertificateError> {
-        let wanted = render::cert_manager_certificate(
-            self.desired,
-            issuer,
-            &self.server_certificate_names(),
-        );
-        let kept = self
-            .get_cluster_object::<Certificate>(&self.desired.identity.server_certificate_name())
-            .await?;
-        if kept.as_ref().is_some_and(|kept| drift::contains_fields(&json!(kept), &wanted)) {
+        let names = self.server_certificate_names();
+        let rendered = render::cert_manager_certificate(self.desired, issuer, &names);
+        let name = self.desired.identity.server_certificate_name();
+        let kept = self.get_cluster_object::<Certificate>(&name).await?;
+        if kept.as_ref().is_some_and(|kept| drift::contains_fields(&json!(kept), &rendered)) {
             return Ok(kept);
         }
-        self.create_or_update(kept.as_ref(), wanted).await.map(|()| None)
+        self.create_or_update(kept.as_ref(), rendered).await.map(|()| None)
     }
 }

@@ -22,9 +22,7 @@ pub(super) async fn is_client_secret_missing(
     desired: &Desired,
     users: &[Arc<EtcdUser>],
 ) -> bool {
-    let Some(tls) = &desired.tls else {
-        return false;
-    };
+    let Some(tls) = &desired.tls else { return false };
     if !context.memory.is_secret_check_due(cluster) {
         return false;
     }
@@ -33,9 +31,9 @@ pub(super) async fn is_client_secret_missing(
     let names = users.map(|user| user_secret_name(user)).chain([shared]);
     let namespace = &desired.identity.namespace;
     let secrets: Api<Secret> = Api::namespaced(context.backend.kube.clone(), namespace);
-    let looks = names.map(async |name| {
+    let checks = names.map(async |name| {
         let found = secrets.get_metadata_with(&name, &GetParams::any()).await;
         matches!(found, Err(kube::Error::Api(answer)) if answer.code == 404)
     });
-    join_all(looks).await.contains(&true)
+    join_all(checks).await.contains(&true)
 }

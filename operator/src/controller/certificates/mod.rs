@@ -52,7 +52,6 @@ static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
 /// Reconciles the certificates of a cluster that uses TLS or is switching to it.
 ///
 /// # Errors
-///
 /// Fails if an API request fails, or if an object was modified concurrently.
 pub(super) async fn reconcile_certificates(
     cluster: &EtcdCluster,
@@ -94,26 +93,26 @@ async fn cached_or_reconciled(
     (SpecVersion::from_cluster(cluster), domain, &accepted, uids).hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
     context.stores.template_ca_bundle(&desired.identity).hash(&mut hasher);
-    let picture = hasher.finish();
-    if let Some(known) = context.memory.cached_certificates(cluster, picture)
+    let fingerprint = hasher.finish();
+    if let Some(known) = context.memory.cached_certificates(cluster, fingerprint)
         && !desired.paused
         && !is_client_secret_missing(cluster, context, desired, users).await
     {
         return Ok(known);
     }
     let tls = cluster.spec.tls.as_ref();
-    let look = CertificateReconciler {
+    let reconciler = CertificateReconciler {
         context,
         desired,
         users,
         accepted: &accepted,
         trusts_issuer: tls.and_then(|tls| tls.trust_issuer_for_clients),
     };
-    let looked = match desired.paused {
-        true => look.read_while_paused().await,
-        false => look.advance_rotation().await,
+    let result = match desired.paused {
+        true => reconciler.read_while_paused().await,
+        false => reconciler.advance_rotation().await,
     };
-    let (found, settled) = match looked {
+    let (found, settled) = match result {
         Ok(found) => found,
         Err(CertificateError::Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
         Err(CertificateError::Changed(object)) => {
@@ -121,16 +120,13 @@ async fn cached_or_reconciled(
         }
         Err(CertificateError::Refused(why)) => (Certificates::unavailable(why), false),
         Err(CertificateError::Awaited(why)) => {
-            let refused = Certificates::unavailable(why);
-            let awaited = Certificates { is_awaited: true, ..refused };
-            (awaited, false)
+            (Certificates { is_awaited: true, ..Certificates::unavailable(why) }, false)
         }
     };
-    let memory = &context.memory;
     let end = found.state.as_ref().and_then(|state| state.not_after);
     let lasts = end.map(|end| end.duration_since(context.backend.clock.now()));
     let lasts = lasts.map_or(Duration::MAX, |left| left.try_into().unwrap_or_default());
-    memory.cache_certificates(cluster, picture, settled, lasts, &found);
+    context.memory.cache_certificates(cluster, fingerprint, settled, lasts, &found);
     Ok(found)
 }
 
@@ -169,7 +165,7 @@ impl From<TlsError> for CertificateError {
 struct ExternalCertificateState {
     own: Option<ExternalCertificate>,
     /// The reason why the requested certificate is not in use.
-    trouble: Option<String>,
+    problem: Option<String>,
     /// Whether cert-manager is expected to issue the certificate soon.
     is_awaited: bool,
 }
@@ -202,16 +198,15 @@ impl CertificateReconciler<'_> {
             (None, None) => return Ok(ExternalCertificateState::default()),
         };
         let is_awaited = issued.is_awaited;
-        let (own, trouble) = match (issued.own, before) {
-            (Ok(own), _) => (Some(own), issued.trouble),
+        let (own, problem) = match (issued.own, before) {
+            (Ok(own), _) => (Some(own), issued.problem),
             (Err(why), None) if is_awaited => return Err(CertificateError::Awaited(why)),
             (Err(why), None) => return Err(CertificateError::Refused(why)),
             (Err(why), Some(before)) => {
-                let trouble = (!is_awaited).then_some(why);
-                (before.external_certificate(signers), trouble)
+                (before.external_certificate(signers), (!is_awaited).then_some(why))
             }
         };
-        Ok(ExternalCertificateState { own, trouble, is_awaited })
+        Ok(ExternalCertificateState { own, problem, is_awaited })
     }
 
     /// Returns the certificates of a paused cluster without changing anything.
@@ -219,11 +214,8 @@ impl CertificateReconciler<'_> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_cluster_object::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
-        let in_use = in_use.ok_or_else(|| {
-            CertificateError::Refused(format!(
-                "there is no Secret {name}, and the cluster is paused"
-            ))
-        })?;
+        let missing = || format!("there is no Secret {name}, and the cluster is paused");
+        let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
         Ok((self.build_certificates(&in_use, None, BTreeSet::new())?, false))
     }
 
@@ -238,16 +230,16 @@ impl CertificateReconciler<'_> {
             (None, None) => &TLS_WHILE_DISABLING,
         };
         let signers = self.ensure_signers().await?;
-        let brought = self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
-        let (own, trouble, is_awaited) = (brought.own, brought.trouble, brought.is_awaited);
-        let others = match (self.trusts_issuer, &before) {
+        let ExternalCertificateState { own, problem, is_awaited } =
+            self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
+        let policy = match (self.trusts_issuer, &before) {
             (Some(true), _) => ExternalCaPolicy::Accepted,
             // If the field is unset, keep accepting the clients that are already accepted.
             (None, Some(before)) => before.external_ca_policy(&signers),
             (Some(false), _) | (None, None) => ExternalCaPolicy::Refused,
         };
         let (names, peer_names) = (self.server_certificate_names(), identity.member_dns_names());
-        let wanted = DesiredCertificates {
+        let target = DesiredCertificates {
             signers: &signers,
             own: own.as_ref(),
             names: &names,
@@ -257,37 +249,37 @@ impl CertificateReconciler<'_> {
             now: self.now(),
         };
         let mut next = match &before {
-            Some(before) => self.next_rotation_state(before, &wanted, others).await?,
-            None => ActiveCertificates::initial_with_policy(&wanted, others)?,
+            Some(before) => self.next_rotation_state(before, &target, policy).await?,
+            None => ActiveCertificates::initial_with_policy(&target, policy)?,
         };
         if let Some(before) = before.as_ref().filter(|before| **before != next)
-            && self.publish_certificates(before, &signers).await?.is_news
+            && self.publish_certificates(before, &signers).await?.has_changed
         {
             // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
             let gateway = next.gateway;
-            next = ActiveCertificates { changed: wanted.now, gateway, ..before.clone() };
+            next = ActiveCertificates { changed: target.now, gateway, ..before.clone() };
         }
-        let settled = before.as_ref() == Some(&next) && wanted.members_know && trouble.is_none();
+        let settled = before.as_ref() == Some(&next) && target.members_know && problem.is_none();
         let settled = settled && !is_awaited;
-        let useless = if wanted.members_know && before.is_some() {
+        let useless = if target.members_know && before.is_some() {
             BTreeSet::new()
         } else {
             self.disjoint_trust_bundles(&next).await?
         };
-        let mut certificates = self.build_certificates(&next, trouble, useless)?;
+        let mut certificates = self.build_certificates(&next, problem, useless)?;
         if let Some(state) = &mut certificates.state {
-            state.note = self.advisory_note(tls, own.as_ref(), others, &signers);
+            state.note = self.advisory_note(tls, own.as_ref(), policy, &signers);
         }
         if before.as_ref() != Some(&next) {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
-            let wanted = render::active_certificates_secret(self.desired, &next, name);
-            self.create_or_update(kept.as_ref(), wanted).await?;
+            let target = render::active_certificates_secret(self.desired, &next, name);
+            self.create_or_update(kept.as_ref(), target).await?;
             let (cluster, namespace) = (&identity.name, &identity.namespace);
             info!(namespace, cluster, "certificates changed");
         }
-        let offered = self.publish_certificates(&next, &signers).await?;
-        let settled = settled && offered.without.is_empty();
-        certificates.users_without = offered.without;
+        let published = self.publish_certificates(&next, &signers).await?;
+        let settled = settled && published.without.is_empty();
+        certificates.users_without = published.without;
         Ok((certificates, settled))
     }
 
@@ -306,24 +298,19 @@ impl CertificateReconciler<'_> {
     fn build_certificates(
         &self,
         in_use: &ActiveCertificates,
-        trouble: Option<String>,
+        problem: Option<String>,
         useless: BTreeSet<String>,
     ) -> Result<Certificates, TlsError> {
         let names = self.client_facing_names();
-        let ActiveCertificates { server, .. } = in_use;
-        let shown = Some(&in_use.operator);
-        let client = TlsClient::from_server_certificate(
-            &in_use.authorities,
-            shown,
-            &server.certificate,
-            &names,
-        )?;
+        let (cas, server) = (&in_use.authorities, &in_use.server.certificate);
+        let client =
+            TlsClient::from_server_certificate(cas, Some(&in_use.operator), server, &names)?;
         Ok(Certificates {
             client: Some(client),
             accepted: Some(self.trust_bundle_name(in_use)),
             state: Some(CertificatesState {
                 not_after: Some(in_use.first_expiry(self.now())?),
-                trouble,
+                trouble: problem,
                 note: None,
                 useless,
             }),
@@ -337,7 +324,7 @@ impl CertificateReconciler<'_> {
         &self,
         tls: &DesiredTls,
         own: Option<&ExternalCertificate>,
-        others: ExternalCaPolicy,
+        policy: ExternalCaPolicy,
         signers: &ClusterCas,
     ) -> Option<String> {
         let Some(own) = own else {
@@ -352,9 +339,9 @@ impl CertificateReconciler<'_> {
         if !tls.client_certificates || self.trusts_issuer.is_some() {
             return None;
         }
-        let are_let_in = others == ExternalCaPolicy::Accepted && !own.authorities.is_empty();
+        let are_accepted = policy == ExternalCaPolicy::Accepted && !own.authorities.is_empty();
         let signer = own.issuer_name().unwrap_or_default();
-        Some(if are_let_in {
+        Some(if are_accepted {
             format!(
                 "any certificate signed by {signer} is accepted as a client certificate; set \
                  spec.tls.trustIssuerForClients to true to keep this, or to false to stop it"
@@ -369,14 +356,12 @@ impl CertificateReconciler<'_> {
     }
 
     fn trust_bundle_name(&self, in_use: &ActiveCertificates) -> String {
-        let identity = &self.desired.identity;
-        identity.ca_bundle_name(&in_use.ca_bundle_hash())
+        self.desired.identity.ca_bundle_name(&in_use.ca_bundle_hash())
     }
 
     fn members_have_trust_bundle(&self, in_use: &ActiveCertificates) -> bool {
         let current = self.trust_bundle_name(in_use);
-        let mut lists = self.accepted.iter();
-        lists.all(|name| *name == current)
+        self.accepted.iter().all(|name| *name == current)
     }
 
     /// Returns the trusted-CA ConfigMaps of running members that are missing or share no CA with the current one.
@@ -420,8 +405,8 @@ impl CertificateReconciler<'_> {
             None => Some(ClusterCas::new(&identity.name, now)?),
         };
         if let Some(next) = &next {
-            let wanted = render::ca_secret(self.desired, next);
-            self.create_or_update(kept.as_ref(), wanted).await?;
+            let target = render::ca_secret(self.desired, next);
+            self.create_or_update(kept.as_ref(), target).await?;
         }
         next.or(known).ok_or_else(|| {
             CertificateError::Refused(format!("Secret {} is damaged", identity.ca_secret_name()))
@@ -452,10 +437,6 @@ impl CertificateReconciler<'_> {
 }
 
 /// Reads a cluster's current certificates without changing anything. Returns `None` if they do not exist yet.
-///
-/// # Errors
-///
-/// Fails if the Secret cannot be read.
 pub(crate) async fn read_current_certificates(
     kube: &kube::Client,
     identity: &ClusterIdentity,

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Resource, ResourceExt,
     api::{Patch, PatchParams},
@@ -19,41 +19,30 @@ use crate::{
 };
 
 impl CertificateReconciler<'_> {
-    pub(super) fn api<K>(&self) -> Api<K>
-    where
-        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
-    {
+    pub(super) fn api<K: Namespaced>(&self) -> Api<K> {
         let namespace = &self.desired.identity.namespace;
         Api::namespaced(self.context.backend.kube.clone(), namespace)
     }
 
     /// Gets an object if it exists. Fails if the cluster does not own it.
-    pub(super) async fn get_cluster_object<K>(
+    pub(super) async fn get_cluster_object<K: Namespaced>(
         &self,
         name: &str,
-    ) -> Result<Option<K>, CertificateError>
-    where
-        K: Namespaced,
-    {
+    ) -> Result<Option<K>, CertificateError> {
         let ClusterIdentity { name: cluster, uid, .. } = &self.desired.identity;
         let kind = EtcdCluster::kind(&());
         self.get_owned_object(name, kind, cluster, uid).await
     }
 
     /// Gets an object if it exists. Fails if it does not belong to the given owner.
-    pub(super) async fn get_owned_object<K>(
+    pub(super) async fn get_owned_object<K: Namespaced>(
         &self,
         name: &str,
         owner_kind: Cow<'_, str>,
         owner: &str,
         uid: &str,
-    ) -> Result<Option<K>, CertificateError>
-    where
-        K: Namespaced,
-    {
-        let Some(found) = self.api::<K>().get_opt(name).await? else {
-            return Ok(None);
-        };
+    ) -> Result<Option<K>, CertificateError> {
+        let Some(found) = self.api::<K>().get_opt(name).await? else { return Ok(None) };
         if is_owned_by(&found, uid) {
             return Ok(Some(found));
         }
@@ -69,20 +58,17 @@ impl CertificateReconciler<'_> {
     }
 
     /// Creates the object, or updates it if it has not changed since `seen` was read.
-    pub(super) async fn create_or_update<K>(
+    pub(super) async fn create_or_update<K: Namespaced>(
         &self,
         seen: Option<&K>,
-        wanted: Value,
-    ) -> Result<(), CertificateError>
-    where
-        K: Namespaced,
-    {
+        rendered: Value,
+    ) -> Result<(), CertificateError> {
         let Some(seen) = seen else {
-            let object = format!("{} {}", K::kind(&()), wanted["metadata"]["name"]);
-            let is_made = create_from_json::<K>(&self.api(), wanted).await?;
-            return if is_made { Ok(()) } else { Err(CertificateError::Changed(object)) };
+            let object = format!("{} {}", K::kind(&()), rendered["metadata"]["name"]);
+            let is_created = create_from_json::<K>(&self.api(), rendered).await?;
+            return if is_created { Ok(()) } else { Err(CertificateError::Changed(object)) };
         };
-        let mut change = wanted;
+        let mut change = rendered;
         change["metadata"]["uid"] = json!(seen.uid());
         change["metadata"]["resourceVersion"] = json!(seen.resource_version());
         let (objects, params) = (self.api::<K>(), PatchParams::apply(FIELD_MANAGER));
@@ -95,12 +81,12 @@ impl CertificateReconciler<'_> {
     pub(super) async fn write_secret_if_changed(
         &self,
         seen: Option<&Secret>,
-        wanted: Value,
+        rendered: Value,
     ) -> Result<bool, CertificateError> {
-        let is_news = seen.is_none_or(|secret| json!(secret.data) != wanted["data"]);
-        if is_news {
-            self.create_or_update(seen, wanted).await?;
+        let has_changed = seen.is_none_or(|secret| json!(secret.data) != rendered["data"]);
+        if has_changed {
+            self.create_or_update(seen, rendered).await?;
         }
-        Ok(is_news)
+        Ok(has_changed)
     }
 }

@@ -15,11 +15,10 @@ use crate::{
     tls::{ActiveCertificates, ClusterCas},
 };
 
-/// The result of publishing certificates.
 #[derive(Default)]
 pub(super) struct PublishResult {
     /// Whether the content of a client Secret changed.
-    pub(super) is_news: bool,
+    pub(super) has_changed: bool,
     /// Users who did not get a certificate, each with the reason.
     pub(super) without: BTreeMap<String, String>,
 }
@@ -37,30 +36,30 @@ impl CertificateReconciler<'_> {
             self.get_cluster_object::<Secret>(&identity.client_tls_secret_name()).await?;
         let has = for_clients.as_ref().and_then(render::read_anonymous_certificate);
         let known = render::client_secret(desired, next, has.as_ref());
-        let nameless = next.anonymous_certificate(has, signers, self.now())?;
-        let wanted = render::client_secret(desired, next, nameless.as_ref());
-        self.write_secret_if_changed(for_clients.as_ref(), wanted).await?;
-        let mut offered = PublishResult {
+        let anonymous = next.anonymous_certificate(has, signers, self.now())?;
+        let rendered = render::client_secret(desired, next, anonymous.as_ref());
+        self.write_secret_if_changed(for_clients.as_ref(), rendered).await?;
+        let mut published = PublishResult {
             // A change of only the certificate without a common name does not count.
-            is_news: for_clients.is_none_or(|it| json!(it.data) != known["data"]),
+            has_changed: for_clients.is_none_or(|it| json!(it.data) != known["data"]),
             ..PublishResult::default()
         };
         let asks = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
         for user in self.users.iter().filter(|_| asks) {
             match self.publish_user_certificate(user, next, signers).await {
-                Ok(is_news) => offered.is_news |= is_news,
+                Ok(has_changed) => published.has_changed |= has_changed,
                 Err(CertificateError::Refused(why)) => {
-                    offered.without.insert(user.name_any(), why);
+                    published.without.insert(user.name_any(), why);
                 }
                 // The conflict affects only this user.
                 Err(CertificateError::Changed(object)) => {
                     let why = format!("{object} was modified concurrently");
-                    offered.without.insert(user.name_any(), why);
+                    published.without.insert(user.name_any(), why);
                 }
                 Err(other) => return Err(other),
             }
         }
-        Ok(offered)
+        Ok(published)
     }
 
     /// Creates the ConfigMap of trusted CAs that the members' pods mount.
@@ -69,11 +68,8 @@ impl CertificateReconciler<'_> {
         in_use: &ActiveCertificates,
     ) -> Result<(), CertificateError> {
         if self.get_cluster_object::<ConfigMap>(&self.trust_bundle_name(in_use)).await?.is_none() {
-            self.create_or_update::<ConfigMap>(
-                None,
-                render::ca_bundle_config_map(self.desired, in_use),
-            )
-            .await?;
+            let bundle = render::ca_bundle_config_map(self.desired, in_use);
+            self.create_or_update::<ConfigMap>(None, bundle).await?;
         }
         Ok(())
     }
@@ -95,7 +91,7 @@ impl CertificateReconciler<'_> {
                  issued afterwards";
             CertificateError::Refused(why.to_owned())
         })?;
-        let wanted = render::etcd_user_secret(self.desired, user, &pair, in_use);
-        self.write_secret_if_changed(kept.as_ref(), wanted).await
+        let rendered = render::etcd_user_secret(self.desired, user, &pair, in_use);
+        self.write_secret_if_changed(kept.as_ref(), rendered).await
     }
 }

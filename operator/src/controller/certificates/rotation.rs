@@ -20,38 +20,34 @@ impl CertificateReconciler<'_> {
     pub(super) async fn next_rotation_state(
         &self,
         before: &ActiveCertificates,
-        wanted: &DesiredCertificates<'_>,
-        others: ExternalCaPolicy,
+        target: &DesiredCertificates<'_>,
+        policy: ExternalCaPolicy,
     ) -> Result<ActiveCertificates, TlsError> {
-        let next = before.next_step_with_policy(wanted, others)?;
+        let next = before.next_step_with_policy(target, policy)?;
         if !before.loses_ca_in(&next) || self.all_members_verify_with(&next).await? {
             return Ok(next);
         }
-        let wanted = DesiredCertificates { members_show: false, ..*wanted };
-        before.next_step_with_policy(&wanted, others)
+        let target = DesiredCertificates { members_show: false, ..*target };
+        before.next_step_with_policy(&target, policy)
     }
 
     /// Whether every member's client and peer certificates verify against only the CAs in `next`.
     async fn all_members_verify_with(&self, next: &ActiveCertificates) -> Result<bool, TlsError> {
         let (server, names) = (&next.server.certificate, self.client_facing_names());
-        let client = TlsClient::from_server_certificate(
-            &next.authorities,
-            Some(&next.operator),
-            server,
-            &names,
-        )?;
+        let (cas, operator) = (&next.authorities, Some(&next.operator));
+        let client = TlsClient::from_server_certificate(cas, operator, server, &names)?;
         let (shown, own_host) = (&next.peer.certificate, ["localhost".to_owned()]);
         let peers = &next.peers_accepted;
         let peer =
             TlsClient::from_server_certificate(peers, Some(&next.peer_client), shown, &own_host)?;
         let pods = self.context.stores.member_pods(&self.desired.identity);
-        let ways = pods.values().flat_map(|pod| {
+        let listeners = pods.values().flat_map(|pod| {
             let clients = pod.tls.map(|_| (pod, CLIENT_PORT, &client));
             let peers =
                 (pod.peers != PeerListeners::Plain).then_some((pod, SECURE_PEER_PORT, &peer));
             clients.into_iter().chain(peers)
         });
-        let passed = join_all(ways.map(async |(pod, port, client)| {
+        let passed = join_all(listeners.map(async |(pod, port, client)| {
             let client = client.clone_for_new_server();
             let address = pod.ip.as_deref().unwrap_or_default();
             let dialled = self.context.backend.etcd.dial_tls(address, port, &client);

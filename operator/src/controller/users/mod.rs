@@ -67,56 +67,57 @@ impl ReconcileRound<'_> {
         if desired.deleting {
             return Ok(true);
         }
-        let asks = desired.requires_client_certificates();
-        let all_ask = all_require_client_certificates(desired, observed);
-        let mut picture = DefaultHasher::new();
+        let requires_certs = desired.requires_client_certificates();
+        let all_require = all_require_client_certificates(desired, observed);
+        let mut fingerprint = DefaultHasher::new();
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
-        versions.collect::<Vec<_>>().hash(&mut picture);
+        versions.collect::<Vec<_>>().hash(&mut fingerprint);
         let Some(cluster_id) = observed.status.cluster_id.as_ref() else {
             return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
         };
         let earliest = oldest_member_version(observed);
-        (asks, all_ask, cluster_id, &self.certificates.users_without, earliest).hash(&mut picture);
-        let (picture, memory) = (picture.finish(), &self.context.memory);
-        if memory.is_user_sync_current(self.cluster, picture) {
+        (requires_certs, all_require, cluster_id, &self.certificates.users_without, earliest)
+            .hash(&mut fingerprint);
+        let (fingerprint, memory) = (fingerprint.finish(), &self.context.memory);
+        if memory.is_user_sync_current(self.cluster, fingerprint) {
             return Ok(true);
         }
-        if !asks && !users.is_empty() {
+        if !requires_certs && !users.is_empty() {
             let why = "the cluster must require client certificates: set spec.tls of the EtcdCluster, \
                  with mode Required";
-            let told = UserCondition::not_ready("ClientCertificatesRequired", why);
-            self.write_user_statuses(&users, &told).await?;
-            memory.record_user_sync(self.cluster, picture, UserSyncOutcome::Settled);
+            let condition = UserCondition::not_ready("ClientCertificatesRequired", why);
+            self.write_user_statuses(&users, &condition).await?;
+            memory.record_user_sync(self.cluster, fingerprint, UserSyncOutcome::Settled);
             return Ok(true);
         }
         if observed.membership.members().is_none() {
             return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
         }
-        let look = match self.sync_etcd_users(&users, observed, all_ask).await? {
-            Ok(look) => look,
+        let outcome = match self.sync_etcd_users(&users, observed, all_require).await? {
+            Ok(outcome) => outcome,
             Err(why) => {
                 let cluster = &desired.identity.name;
                 debug!(cluster, why, "failed to reconcile users, retrying");
                 UserSyncOutcome::Unsettled
             }
         };
-        let may_go_on = asks || look != UserSyncOutcome::Unsettled;
-        if may_go_on {
-            memory.record_user_sync(self.cluster, picture, look);
+        let may_act = requires_certs || outcome != UserSyncOutcome::Unsettled;
+        if may_act {
+            memory.record_user_sync(self.cluster, fingerprint, outcome);
         }
-        Ok(may_go_on)
+        Ok(may_act)
     }
 
     /// Reports `ClusterPaused` on each EtcdUser that was created or changed during the pause.
     async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
         let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
-        let is_news = |user: &&Arc<EtcdUser>| {
+        let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
         };
-        let told = UserCondition::not_ready("ClusterPaused", "the cluster is paused");
-        for user in users.iter().filter(is_news) {
-            write_user_status(self.context, user, &told).await?;
+        let condition = UserCondition::not_ready("ClusterPaused", "the cluster is paused");
+        for user in users.iter().filter(has_changed) {
+            write_user_status(self.context, user, &condition).await?;
         }
         Ok(())
     }
@@ -141,9 +142,9 @@ impl ReconcileRound<'_> {
         } else if let Some(why) = self.certificates.users_without.get(&name) {
             UserCondition::not_ready("NoCertificate", why.clone())
         } else {
-            let mut words = vec![diff::describe_permissions(&user.spec)];
-            words.extend(diff::user_warnings(&user.spec, oldest_member_version(observed)));
-            UserCondition { ready: true, reason: "UpToDate", message: words.join("; ") }
+            let mut parts = vec![diff::describe_permissions(&user.spec)];
+            parts.extend(diff::user_warnings(&user.spec, oldest_member_version(observed)));
+            UserCondition { ready: true, reason: "UpToDate", message: parts.join("; ") }
         }
     }
 
@@ -152,19 +153,17 @@ impl ReconcileRound<'_> {
         &self,
         users: &[Arc<EtcdUser>],
         observed: &Observed,
-        all_ask: bool,
+        all_require: bool,
     ) -> Result<Result<UserSyncOutcome, String>, ReconcileFailed> {
         let voters = observed.responding_voters();
-        let Some((pod, _)) = voters.first() else {
-            return Ok(Err("no voter responds".to_owned()));
-        };
+        let Some((pod, _)) = voters.first() else { return Ok(Err("no voter responds".to_owned())) };
         let dial = self.context.backend.etcd.as_ref();
         let member = match self.connections.connect_to_pod(dial, pod).await {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        let mut wanted = diff::desired_permissions(users.iter().map(AsRef::as_ref));
-        let found = match read_auth_state(&member, &wanted).await {
+        let mut target = diff::desired_permissions(users.iter().map(AsRef::as_ref));
+        let found = match read_auth_state(&member, &target).await {
             Ok(found) => found,
             Err(failed) => return Ok(Err(error_chain(&failed))),
         };
@@ -172,28 +171,28 @@ impl ReconcileRound<'_> {
             // A user whose spec is invalid keeps its current permissions.
             let name = user.name_any();
             match found.roles.get(&name) {
-                Some(has) => drop(wanted.insert(name, has.clone())),
-                None => drop(wanted.remove(&name)),
+                Some(has) => drop(target.insert(name, has.clone())),
+                None => drop(target.remove(&name)),
             }
         }
-        if !found.enabled && !wanted.is_empty() && !all_ask {
+        if !found.enabled && !target.is_empty() && !all_require {
             let why = "members are still being restarted to require client certificates";
             self.write_user_statuses(users, &UserCondition::not_ready("MembersRestarting", why))
                 .await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
-        if !found.enabled && !wanted.is_empty() && !observed.others.urls.is_empty() {
+        if !found.enabled && !target.is_empty() && !observed.others.urls.is_empty() {
             let why = "cannot enable etcd authentication while the cluster has external members: \
                  their clients have no certificates";
             self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
-        for user in found.roles.keys().filter(|user| !wanted.contains_key(*user)) {
+        for user in found.roles.keys().filter(|user| !target.contains_key(*user)) {
             if self.has_live_user(user).await? {
                 return Ok(Err(format!("the cache does not show EtcdUser {user} yet")));
             }
         }
-        let mut next = diff::plan_auth_changes(&wanted, &found);
+        let mut next = diff::plan_auth_changes(&target, &found);
         if !self.desired.requires_client_certificates() && diff::is_enabled_by_operator(&found) {
             next.changes.push(AccessChange::Disable);
         }
@@ -211,8 +210,9 @@ impl ReconcileRound<'_> {
             info!(cluster, %change, "changed etcd's users");
         }
         for user in users {
-            let told = self.user_condition(user, next.taken.contains(&user.name_any()), observed);
-            write_user_status(self.context, user, &told).await?;
+            let condition =
+                self.user_condition(user, next.taken.contains(&user.name_any()), observed);
+            write_user_status(self.context, user, &condition).await?;
         }
         Ok(Ok(if users.is_empty() { UserSyncOutcome::Nobody } else { UserSyncOutcome::Settled }))
     }
@@ -231,10 +231,10 @@ impl ReconcileRound<'_> {
     async fn write_user_statuses(
         &self,
         users: &[Arc<EtcdUser>],
-        told: &UserCondition,
+        condition: &UserCondition,
     ) -> Result<(), ReconcileFailed> {
         for user in users {
-            write_user_status(self.context, user, told).await?;
+            write_user_status(self.context, user, condition).await?;
         }
         Ok(())
     }
@@ -242,8 +242,7 @@ impl ReconcileRound<'_> {
 
 /// Returns the oldest etcd version that any member runs.
 fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
-    let reports = observed.reports.values().flatten();
-    reports.filter_map(|it| it.version.parse().ok()).min()
+    observed.reports.values().flatten().filter_map(|it| it.version.parse().ok()).min()
 }
 
 fn unavailable_condition() -> UserCondition {
@@ -252,20 +251,21 @@ fn unavailable_condition() -> UserCondition {
 
 /// Whether every member runs with a configuration that authenticates clients by certificate.
 fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bool {
-    let asks = |tls: Option<TlsMode>, template: Option<&String>| {
+    let requires_certs = |tls: Option<TlsMode>, template: Option<&String>| {
         tls == Some(TlsMode::Required) && template == Some(&desired.template_hash)
     };
     let mut pods = observed.pods.values();
-    desired.requires_client_certificates() && pods.all(|pod| asks(pod.tls, pod.template.as_ref()))
+    desired.requires_client_certificates()
+        && pods.all(|pod| requires_certs(pod.tls, pod.template.as_ref()))
 }
 
 /// Reads etcd's auth state for the desired users and for any other users that an operator created.
 async fn read_auth_state(
     member: &MemberClient,
-    wanted: &BTreeMap<String, Permissions>,
+    target: &BTreeMap<String, Permissions>,
 ) -> Result<AuthState, CallFailed> {
     let mut found = AuthState { enabled: member.is_auth_enabled().await?, ..AuthState::default() };
-    if !found.enabled && wanted.is_empty() {
+    if !found.enabled && target.is_empty() {
         // With auth disabled, leftover users and roles have no effect.
         return Ok(found);
     }
@@ -276,7 +276,7 @@ async fn read_auth_state(
         }
     }
     for user in member.users().await? {
-        if diff::is_relevant_user(&user, wanted, &found) {
+        if diff::is_relevant_user(&user, target, &found) {
             let roles = member.user_roles(&user).await?;
             found.users.insert(user, roles);
         }
@@ -288,10 +288,10 @@ async fn read_auth_state(
 async fn write_user_status(
     context: &ReconcileContext,
     user: &EtcdUser,
-    told: &UserCondition,
+    condition: &UserCondition,
 ) -> Result<(), ReconcileFailed> {
     let before = user.status.clone().unwrap_or_default();
-    let status = user_status(user, &before, told, context.backend.clock.now());
+    let status = user_status(user, &before, condition, context.backend.clock.now());
     if status == before {
         return Ok(());
     }
@@ -314,17 +314,18 @@ async fn write_user_status(
 fn user_status(
     user: &EtcdUser,
     before: &EtcdUserStatus,
-    told: &UserCondition,
+    condition: &UserCondition,
     now: jiff::Timestamp,
 ) -> EtcdUserStatus {
     let generation = user.metadata.generation;
-    let ready = report::new_condition(READY, told.ready, told.reason, told.message.clone());
+    let ready =
+        report::new_condition(READY, condition.ready, condition.reason, condition.message.clone());
     let mut status = EtcdUserStatus {
         observed_generation: generation,
         conditions: report::set_transition_times(&before.conditions, vec![ready], generation, now),
         ..before.clone()
     };
-    if told.ready {
+    if condition.ready {
         status.secret_name = Some(user_secret_name(user));
         status.cluster = Some(user.spec.cluster_ref.name.clone());
     }
@@ -359,9 +360,9 @@ async fn report_if_orphaned(
         return Ok(());
     }
     let why = format!("there is no EtcdCluster {cluster} in the namespace");
-    let told = UserCondition::not_ready("ClusterNotFound", why);
+    let condition = UserCondition::not_ready("ClusterNotFound", why);
     let before = user.status.clone().unwrap_or_default();
-    if before.conditions.iter().any(|it| it.message == told.message) {
+    if before.conditions.iter().any(|it| it.message == condition.message) {
         return Ok(());
     }
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
@@ -369,5 +370,5 @@ async fn report_if_orphaned(
     if live.map_err(ReconcileFailed::User)?.is_some() {
         return Ok(());
     }
-    write_user_status(context, user, &told).await
+    write_user_status(context, user, &condition).await
 }

@@ -107,33 +107,36 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
 #[must_use]
 pub fn is_relevant_user(
     user: &str,
-    wanted: &BTreeMap<String, Permissions>,
+    desired: &BTreeMap<String, Permissions>,
     found: &AuthState,
 ) -> bool {
     [ROOT_USER, SHARED_USER].contains(&user)
-        || wanted.contains_key(user)
+        || desired.contains_key(user)
         || found.roles.contains_key(user)
 }
 
-/// Computes the changes that turn the `found` users and roles into the `wanted` ones.
+/// Computes the changes that turn the `found` users and roles into the `desired` ones.
 #[must_use]
-pub fn plan_auth_changes(wanted: &BTreeMap<String, Permissions>, found: &AuthState) -> AuthChanges {
+pub fn plan_auth_changes(
+    desired: &BTreeMap<String, Permissions>,
+    found: &AuthState,
+) -> AuthChanges {
     let mut next = AuthChanges::default();
-    let is_gone = |user: &&String| !wanted.contains_key(*user) && *user != SHARED_USER;
+    let is_gone = |user: &&String| !desired.contains_key(*user) && *user != SHARED_USER;
     for user in found.roles.keys().filter(is_gone) {
         next.remove_user(user, found);
     }
-    if !found.enabled && !wanted.is_empty() {
+    if !found.enabled && !desired.is_empty() {
         let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
         let had = found.roles.get(SHARED_USER).filter(|had| !had.is_empty());
         next.ensure_user(SHARED_USER, &had.cloned().unwrap_or_else(everything), found);
         // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }
-    for (user, permissions) in wanted {
+    for (user, permissions) in desired {
         next.ensure_user(user, permissions, found);
     }
-    if !found.enabled && !wanted.is_empty() {
+    if !found.enabled && !desired.is_empty() {
         next.grant_role(ROOT_USER, ROOT_USER.to_owned(), found);
         next.changes.push(AccessChange::Enable);
     }
@@ -162,13 +165,11 @@ impl AuthChanges {
         }
         let has = has.unwrap_or(&nothing);
         for keys in has.keys().filter(|keys| !permissions.contains_key(keys)) {
-            let revoked = AccessChange::Revoke(role.clone(), keys.clone());
-            self.changes.push(revoked);
+            self.changes.push(AccessChange::Revoke(role.clone(), keys.clone()));
         }
         let differs = |(keys, access): &(&KeyRange, &Access)| has.get(keys) != Some(access);
         for (keys, access) in permissions.iter().filter(differs) {
-            let granted = AccessChange::Grant(role.clone(), keys.clone(), *access);
-            self.changes.push(granted);
+            self.changes.push(AccessChange::Grant(role.clone(), keys.clone(), *access));
         }
         self.grant_role(user, role, found);
     }

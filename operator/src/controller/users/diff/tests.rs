@@ -68,8 +68,8 @@ fn permissions_by_user(all: &[(&str, &str, Access)]) -> BTreeMap<String, Permiss
     all.iter().map(one).collect()
 }
 
-fn apply_all_changes(mut etcd: AuthState, wanted: &BTreeMap<String, Permissions>) -> AuthState {
-    for change in plan_auth_changes(wanted, &etcd).changes {
+fn apply_all_changes(mut etcd: AuthState, desired: &BTreeMap<String, Permissions>) -> AuthState {
+    for change in plan_auth_changes(desired, &etcd).changes {
         apply_change(&mut etcd, &change).unwrap_or_else(|why| panic!("{change}: {why}"));
     }
     etcd
@@ -77,13 +77,13 @@ fn apply_all_changes(mut etcd: AuthState, wanted: &BTreeMap<String, Permissions>
 
 #[test]
 fn shared_certificate_keeps_full_access_when_auth_is_enabled() {
-    let wanted = permissions_by_user(&[("billing", "/billing/", Access::ReadWrite)]);
-    let etcd = apply_all_changes(AuthState::default(), &wanted);
+    let desired = permissions_by_user(&[("billing", "/billing/", Access::ReadWrite)]);
+    let etcd = apply_all_changes(AuthState::default(), &desired);
     assert!(etcd.enabled && is_enabled_by_operator(&etcd));
     let everything = [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
     assert_eq!(etcd.roles.get(SHARED_USER), Some(&everything));
-    assert_eq!(etcd.roles.get("billing"), wanted.get("billing"));
-    assert_eq!(plan_auth_changes(&wanted, &etcd), AuthChanges::default(), "settled");
+    assert_eq!(etcd.roles.get("billing"), desired.get("billing"));
+    assert_eq!(plan_auth_changes(&desired, &etcd), AuthChanges::default(), "settled");
     let without = apply_all_changes(etcd, &BTreeMap::new());
     assert!(without.enabled, "a deleted user must not regain access");
     assert!(!without.users.contains_key("billing") && without.users.contains_key(SHARED_USER));
@@ -96,8 +96,8 @@ fn manually_created_users_are_left_alone() {
         users: [("billing".to_owned(), ["accounting".to_owned()].into())].into(),
         ..AuthState::default()
     };
-    let wanted = permissions_by_user(&[("billing", "", Access::Read)]);
-    let next = plan_auth_changes(&wanted, &by_hand);
+    let desired = permissions_by_user(&[("billing", "", Access::Read)]);
+    let next = plan_auth_changes(&desired, &by_hand);
     assert_eq!(next.taken, ["billing".to_owned()].into());
     assert_eq!(next.changes, []);
     assert_eq!(plan_auth_changes(&BTreeMap::new(), &by_hand), AuthChanges::default());
@@ -105,10 +105,8 @@ fn manually_created_users_are_left_alone() {
 
 #[test]
 fn user_keeps_a_manually_granted_role() {
-    let mut etcd = apply_all_changes(
-        AuthState::default(),
-        &permissions_by_user(&[("a", "/a/", Access::Read)]),
-    );
+    let desired = permissions_by_user(&[("a", "/a/", Access::Read)]);
+    let mut etcd = apply_all_changes(AuthState::default(), &desired);
     let roles = etcd.users.get_mut("a").expect("a user");
     roles.insert("accounting".to_owned());
     let etcd = apply_all_changes(etcd, &BTreeMap::new());
@@ -134,17 +132,17 @@ fn permissions_for_the_same_keys_are_merged() {
 
 #[test]
 fn readers_are_warned_about_versions_that_leak_keys() {
-    let told = |access: &str, runs: &str| {
+    let warnings = |access: &str, runs: &str| {
         let permissions = serde_json::json!([{"key": "/a", "access": access}]);
         let spec = serde_json::json!({"clusterRef": {"name": "demo"}, "permissions": permissions});
         let spec: EtcdUserSpec = serde_json::from_value(spec).expect("a spec");
         user_warnings(&spec, runs.parse().ok()).join("; ")
     };
     let better = "set spec.version of the EtcdCluster to 3.6.14 or later";
-    assert!(told("Read", "3.6.10").contains(better));
-    assert!(!told("Write", "3.6.10").contains(better));
-    assert!(!told("Read", "3.6.14").contains("spec.version"));
-    assert!(told("Read", "3.6.14").contains("Patroni"));
+    assert!(warnings("Read", "3.6.10").contains(better));
+    assert!(!warnings("Write", "3.6.10").contains(better));
+    assert!(!warnings("Read", "3.6.14").contains("spec.version"));
+    assert!(warnings("Read", "3.6.14").contains("Patroni"));
 }
 
 fn arbitrary_users() -> impl Strategy<Value = BTreeMap<String, Permissions>> {
@@ -169,8 +167,8 @@ proptest! {
         last in arbitrary_users(),
     ) {
         let mut etcd = AuthState::default();
-        for (wanted, survives) in edits {
-            for change in plan_auth_changes(&wanted, &etcd).changes.into_iter().take(survives) {
+        for (desired, survives) in edits {
+            for change in plan_auth_changes(&desired, &etcd).changes.into_iter().take(survives) {
                 prop_assert_eq!(apply_change(&mut etcd, &change), Ok(()), "{}", change);
             }
         }
