@@ -52,11 +52,9 @@ pub(crate) struct Field {
     pub(crate) required: bool,
     /// Whether the field is set only together with its parent, and never changed or removed.
     pub(crate) permanent: bool,
-    /// Whether an edit may have no immediate effect on any Kubernetes object, as with a schedule or a value that equals
-    /// the default.
+    /// Whether an edit may have no immediate effect on Kubernetes objects, as with a schedule or a default value.
     pub(crate) latent: bool,
-    /// Whether the value is a Kubernetes type that the operator passes through, so that its subfields need no table
-    /// entries.
+    /// Whether the value is a Kubernetes type that the operator passes through, so its subfields need no entries.
     pub(crate) opaque: bool,
     /// Whether every valid value tolerates the taint on dedicated nodes.
     pub(crate) tolerates: bool,

@@ -31,12 +31,10 @@ fn has_table_entry(field: &str) -> bool {
     TABLE.fields.iter().any(|(path, row)| match field.strip_prefix(&format!("{path}.")) {
         None => is_within(path, field) && !row.valid.is_empty(),
         Some(rest) => {
+            let is_copied = |source: &String| has_table_entry(&format!("{source}.{rest}"));
             row.opaque
                 || row.valid.iter().any(|value| sets_field(value, rest))
-                || row
-                    .copies
-                    .as_ref()
-                    .is_some_and(|source| has_table_entry(&format!("{source}.{rest}")))
+                || row.copies.iter().any(is_copied)
         }
     })
 }
@@ -48,9 +46,8 @@ fn every_crd_field_has_a_row_or_an_exemption() {
     let is_exempt = |field: &str| TABLE.exemptions.keys().any(|path| is_within(field, path));
     let missing: Vec<_> = fields.iter().filter(|it| has_table_entry(it) == is_exempt(it)).collect();
     assert!(missing.is_empty(), "table.yaml needs either a row or an exemption for {missing:?}");
-    assert!(
-        !has_table_entry("options.newField") && !has_table_entry("maintenance.windows.newField")
-    );
+    assert!(!has_table_entry("options.newField"));
+    assert!(!has_table_entry("maintenance.windows.newField"));
 }
 
 #[test]
@@ -61,10 +58,8 @@ fn every_row_and_exemption_is_a_crd_field() {
     }
     for (path, row) in &TABLE.fields {
         for other in row.needs.iter().chain(&row.excludes).chain(&row.copies) {
-            assert!(
-                TABLE.fields_under(other).next().is_some(),
-                "{path} refers to {other}, which is not in table.yaml"
-            );
+            let is_listed = TABLE.fields_under(other).next().is_some();
+            assert!(is_listed, "{path} refers to {other}, which is not in table.yaml");
         }
         assert!(row.prepare.iter().all(|it| TABLE.prerequisites.contains_key(it)), "{path}");
     }

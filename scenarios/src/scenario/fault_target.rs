@@ -10,6 +10,7 @@ use super::{
     actions::cluster::{CREATE, SCALE},
     lexer::Word,
     slot,
+    state::ensure,
 };
 
 /// Tracks which fault targets can exist at each line of a scenario.
@@ -23,14 +24,14 @@ impl TargetValidator {
     /// Validates the next instruction's fault target, if any, and updates the pod bound.
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
-            Instruction::Do(Action::User(deed))
-                if deed.is_kind(&CREATE) || deed.is_kind(&SCALE) =>
+            Instruction::Do(Action::User(action))
+                if action.is_kind(&CREATE) || action.is_kind(&SCALE) =>
             {
-                self.pods = self.pods.map(|pods| pods.max(deed.number()));
+                self.pods = self.pods.map(|pods| pods.max(action.number()));
             }
             Instruction::Do(Action::User(_)) => self.pods = None,
-            Instruction::Do(Action::Strike(strike)) => {
-                self.check_fault(strike)?;
+            Instruction::Do(Action::Strike(scheduled)) => {
+                self.check_fault(scheduled)?;
                 self.pods = None;
             }
             _ => {}
@@ -38,23 +39,17 @@ impl TargetValidator {
         Ok(())
     }
 
-    fn check_fault(
-        &self,
-        ScheduledFault { trigger, fault }: &ScheduledFault,
-    ) -> Result<(), String> {
-        if matches!(trigger, FaultTrigger::Every(span, _) if *span < Span::SECOND) {
-            return Err(
-                "a fault can repeat at most once per second: use `every 1s` or longer".to_owned()
-            );
-        }
+    fn check_fault(&self, scheduled: &ScheduledFault) -> Result<(), String> {
+        let ScheduledFault { trigger, fault } = scheduled;
+        let is_too_fast = matches!(trigger, FaultTrigger::Every(span, _) if *span < Span::SECOND);
+        let why = "a fault can repeat at most once per second: use `every 1s` or longer";
+        ensure(!is_too_fast, why)?;
         if let Some((one, other)) = fault.target().zip(fault.peer()) {
             let is_the_same =
                 one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
-            if is_the_same || one.is_group() || other.is_group() {
-                return Err(
-                    "a link must connect two different members, such as `the leader and a follower`".to_owned()
-                );
-            }
+            let why =
+                "a link must connect two different members, such as `the leader and a follower`";
+            ensure(!is_the_same && !one.is_group() && !other.is_group(), why)?;
         }
         let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
         fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {

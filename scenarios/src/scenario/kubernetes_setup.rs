@@ -17,7 +17,6 @@ pub struct KubernetesSetup {
     pub installed: AdmissionAddOns,
     /// User-owned objects that exist before the cluster is created.
     pub own: Vec<UserObject>,
-    /// The speed, size and configuration of the infrastructure.
     pub environment: Environment,
 }
 
@@ -31,16 +30,12 @@ pub fn volume_topology_sentence(reach: VolumeTopology) -> Option<&'static str> {
     }
 }
 
-/// The sentence that adds a tainted control plane node.
 pub const CONTROL_PLANE_SENTENCE: &str = "a control plane node that takes no pods";
 
-/// The sentence that adds a service mesh.
 pub const MESH_SENTENCE: &str = "a mesh adds a container to each new pod";
 
-/// The sentence that adds an admission policy against bare pods.
 pub const OWNED_PODS_ONLY_SENTENCE: &str = "a policy refuses pods without an owner";
 
-/// Returns the sentences for the installed add-ons.
 #[must_use]
 pub fn add_on_sentences(installed: AdmissionAddOns) -> Vec<&'static str> {
     let all =

@@ -107,12 +107,8 @@ fn extract_word(chars: &[char], start: usize, end: usize) -> Word {
         None if is_blank(*c) => ' ',
         quote => quote.unwrap_or(*c),
     };
-    Word {
-        text: chars[inside].iter().map(plain).collect(),
-        quoted,
-        column: start + 1,
-        length: end - start,
-    }
+    let text = chars[inside].iter().map(plain).collect();
+    Word { text, quoted, column: start + 1, length: end - start }
 }
 
 #[cfg(test)]
@@ -151,14 +147,10 @@ mod tests {
     fn a_yaml_mapping_is_one_word() {
         let mapping = r#"{a: {b: "}\" #"}, c: it's, d: 'x''}'}"#;
         let found = split_words(&format!("apply {mapping} now # why")).expect("closed");
-        assert_eq!(
-            found.iter().map(|w| w.text.as_str()).collect::<Vec<_>>(),
-            ["apply", mapping, "now"]
-        );
-        assert_eq!(
-            split_words("apply {a: {b: 1}"),
-            Err(UnclosedDelimiter { column: 7, length: 10 })
-        );
+        let texts: Vec<_> = found.iter().map(|w| w.text.as_str()).collect();
+        assert_eq!(texts, ["apply", mapping, "now"]);
+        let unclosed = UnclosedDelimiter { column: 7, length: 10 };
+        assert_eq!(split_words("apply {a: {b: 1}"), Err(unclosed));
     }
 
     #[test]

@@ -6,7 +6,6 @@ use chaos::{text, text::ReadTextError};
 
 use crate::scenario::{InvalidScenario, Scenario, nearest::closest_match, parse};
 
-/// A parsed scenario and its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedScenario {
     /// The built-in name or the file path. Passing it on the command line selects the same scenario.
@@ -23,7 +22,6 @@ pub enum LoadError {
     /// The scenario text failed to parse.
     #[error("{0}")]
     Refused(InvalidScenario),
-    /// The file cannot be read.
     #[error("error: failed to read {path}: {source}")]
     Unreadable { path: String, source: ReadTextError },
     /// No built-in scenario or file has this name.
@@ -33,7 +31,6 @@ pub enum LoadError {
         .near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default()
     )]
     Unknown {
-        /// The requested name.
         name: String,
         /// The most similar built-in name, as a suggestion.
         near: Option<&'static str>,
@@ -46,10 +43,7 @@ pub enum LoadError {
 ///
 /// Fails if one does not parse, which a test prevents.
 pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
-    BUILT_IN_SCENARIOS
-        .iter()
-        .map(|(name, text)| parse_named_scenario(name, &format!("{name}.scenario"), text))
-        .collect()
+    BUILT_IN_SCENARIOS.iter().map(|(name, _)| find(name)).collect()
 }
 
 /// Loads scenarios by built-in name, by file path, or by a name pattern with `*` wildcards.
@@ -62,10 +56,8 @@ pub fn find_matching(argument: &str) -> Result<Vec<NamedScenario>, LoadError> {
         return find(argument).map(|entry| vec![entry]);
     }
     let fitting = BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(argument, name));
-    let found: Result<Vec<NamedScenario>, _> = fitting.map(|(name, _)| find(name)).collect();
-    found.and_then(
-        |found| if found.is_empty() { Err(unknown_scenario_error(argument)) } else { Ok(found) },
-    )
+    let found = fitting.map(|(name, _)| find(name)).collect::<Result<Vec<_>, _>>()?;
+    if found.is_empty() { Err(unknown_scenario_error(argument)) } else { Ok(found) }
 }
 
 /// Whether `name` matches `pattern`, in which `*` stands for any characters.
@@ -111,12 +103,9 @@ fn unknown_scenario_error(argument: &str) -> LoadError {
 }
 
 fn parse_named_scenario(name: &str, file: &str, text: &str) -> Result<NamedScenario, LoadError> {
-    match parse(text) {
-        Ok(scenario) => Ok(NamedScenario { name: name.to_owned(), scenario }),
-        Err(diagnostics) => {
-            Err(LoadError::Refused(InvalidScenario { file: file.to_owned(), diagnostics }))
-        }
-    }
+    let invalid = |diagnostics| InvalidScenario { file: file.to_owned(), diagnostics };
+    let scenario = parse(text).map_err(invalid).map_err(LoadError::Refused)?;
+    Ok(NamedScenario { name: name.to_owned(), scenario })
 }
 
 #[cfg(test)]
@@ -147,11 +136,8 @@ mod tests {
 
     #[test]
     fn a_star_stands_for_any_letters() {
-        assert!(
-            matches_wildcard("tls-*", "tls-on")
-                && matches_wildcard("*-*-on", "tls-is-on")
-                && matches_wildcard("*", "a")
-        );
+        assert!(matches_wildcard("tls-*", "tls-on") && matches_wildcard("*-*-on", "tls-is-on"));
+        assert!(matches_wildcard("*", "a"));
         assert!(!matches_wildcard("tls-*", "no-tls-on") && !matches_wildcard("*-off", "tls-on"));
         let found = find_matching("walk-*").expect("some");
         assert!(found.iter().any(|entry| entry.name == "walk-1-3-5-3-1"));

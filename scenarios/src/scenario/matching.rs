@@ -151,13 +151,8 @@ fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) 
 fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
     let rest = words.get(at..).unwrap_or_default();
     match match_sentence_or_alias(rest, Sentence::is_immediate_fault) {
-        Ok(Statement::Do(Action::Strike(strike))) => Ok(Value::Fault(strike.fault)),
-        Ok(_) => Err(Mismatch {
-            at,
-            expected: vec![describe("fault").to_owned()],
-            literals: Vec::new(),
-            reason: None,
-        }),
+        Ok(Statement::Do(Action::Strike(scheduled))) => Ok(Value::Fault(scheduled.fault)),
+        Ok(_) => Err(slot_mismatch("fault", words, at, None)),
         Err(mismatch) => Err(Mismatch { at: at + mismatch.at, ..mismatch }),
     }
 }

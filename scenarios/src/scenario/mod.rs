@@ -61,7 +61,6 @@ pub struct Scenario {
     pub story: Vec<String>,
     /// Run options set in the file, used unless the command line overrides them.
     pub run_as: ScenarioOptions,
-    /// The cluster under test.
     pub cluster: Cluster,
     /// Client traffic during the run, if any.
     pub traffic: Option<Traffic>,
@@ -69,10 +68,16 @@ pub struct Scenario {
     pub surroundings: KubernetesSetup,
     /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles check the run.
     pub unscripted: bool,
-    /// The steps, in order.
     pub steps: Vec<Step>,
     /// Expectations that are checked after the last step.
     pub finally: Vec<Expectation>,
+}
+
+impl Scenario {
+    /// Returns the instructions of all steps, in order.
+    pub(crate) fn instructions(&self) -> impl Iterator<Item = &Instruction> {
+        self.steps.iter().flat_map(|step| &step.instructions)
+    }
 }
 
 /// Client load, applied as soon as the cluster responds.
@@ -91,7 +96,6 @@ pub struct Traffic {
 pub struct Step {
     /// The title, unique within the scenario.
     pub title: String,
-    /// The actions and expectations, in order.
     pub instructions: Vec<Instruction>,
 }
 
@@ -107,7 +111,6 @@ pub enum Instruction {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     User(UserAction),
-    /// Waits for the given duration.
     Wait(Span),
     /// Injects a fault, immediately or when its trigger fires.
     Strike(ScheduledFault),
@@ -145,18 +148,11 @@ pub enum Expectation {
     /// Another drill (restore test) passes.
     Drilled { within: Span },
     /// The EtcdUser can access only its own keys or, if not `admitted`, none at all.
-    Tenant {
-        /// Whether the EtcdUser is expected to have access.
-        admitted: bool,
-        within: Span,
-    },
+    Tenant { admitted: bool, within: Span },
     /// Everything written before the last backup was requested is readable.
     BackupReadable,
     /// Since the step began, no gap between acknowledged writes has exceeded `longest`.
-    NoStall {
-        /// The maximum allowed gap.
-        longest: Span,
-    },
+    NoStall { longest: Span },
     /// Every write that was acknowledged so far can be read back.
     WritesReadable,
     /// All members have the same keys and revision history.

@@ -19,7 +19,7 @@ use super::{
 ///
 /// Returns all errors in the text, in line order.
 pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
-    let mut reader = ScenarioParser::new(leading_comment(text));
+    let mut reader = ScenarioParser::default();
     for (index, line) in text.lines().enumerate() {
         reader.parse_line(&Line { number: index + 1, text: line });
     }
@@ -37,8 +37,8 @@ pub(crate) fn parse_instruction(line: &str) -> Option<Instruction> {
 
 /// Returns the leading comment lines without their `#`.
 fn leading_comment(text: &str) -> Vec<String> {
-    let told = text.lines().map_while(|line| line.trim().strip_prefix('#'));
-    told.map(|line| line.trim().to_owned()).collect()
+    let comments = text.lines().map_while(|line| line.trim().strip_prefix('#'));
+    comments.map(|line| line.trim().to_owned()).collect()
 }
 
 /// Drops an optional colon after `step` or `finally`, which users add by analogy with `traffic:`.
@@ -69,8 +69,8 @@ impl Line<'_> {
     }
 }
 
+#[derive(Default)]
 struct ScenarioParser<'a> {
-    story: Vec<String>,
     place: FileSection,
     cluster: Option<Cluster>,
     traffic: Option<Traffic>,
@@ -82,30 +82,15 @@ struct ScenarioParser<'a> {
     surroundings: KubernetesSetup,
     steps: Vec<Step>,
     finally: Vec<Expectation>,
-    /// Each instruction with its line number and text, for validating their order.
-    told: Vec<(Instruction, usize, &'a str)>,
-    step_lines: Vec<(usize, &'a str)>,
+    /// Each instruction with its line, for validating their order.
+    instructions: Vec<(Instruction, Line<'a>)>,
+    step_lines: Vec<Line<'a>>,
     diagnostics: Vec<Diagnostic>,
 }
 
 impl<'a> ScenarioParser<'a> {
-    fn new(story: Vec<String>) -> Self {
-        Self {
-            story,
-            place: FileSection::Heading,
-            cluster: None,
-            traffic: None,
-            run_as: ScenarioOptions::default(),
-            tls: false,
-            quota_follows: false,
-            unscripted: false,
-            surroundings: KubernetesSetup::default(),
-            steps: Vec::new(),
-            finally: Vec::new(),
-            told: Vec::new(),
-            step_lines: Vec::new(),
-            diagnostics: Vec::new(),
-        }
+    fn reject(&mut self, line: &Line<'_>, message: impl Into<String>) {
+        self.diagnostics.push(line.error_for_line(message));
     }
 
     fn parse_line(&mut self, line: &Line<'a>) {
@@ -127,20 +112,18 @@ impl<'a> ScenarioParser<'a> {
         }
         match matching::parse_statement(&words, self.place) {
             Ok(statement) => {
-                if let (Statement::Do(Action::Strike(_)), Some(cluster)) =
-                    (&statement, &self.cluster)
+                if let Statement::Do(Action::Strike(_)) = &statement
+                    && let Some(cluster) = &self.cluster
+                    && let Some(why) = foreign_pod_error(&words, &cluster.name)
                 {
-                    self.diagnostics.extend(
-                        foreign_pod_error(&words, &cluster.name)
-                            .map(|why| line.error_for_line(why)),
-                    );
+                    self.reject(line, why);
                 }
                 self.apply_statement(statement, line);
             }
             Err(mismatch) => {
-                let refused =
+                let diagnostic =
                     syntax_diagnostic(&words, &mismatch, (line.number, line.text), self.place);
-                self.diagnostics.push(refused);
+                self.diagnostics.push(diagnostic);
                 self.recover_section(line);
             }
         }
@@ -161,14 +144,12 @@ impl<'a> ScenarioParser<'a> {
         match statement {
             Statement::Cluster(cluster) => {
                 if self.cluster.replace(cluster).is_some() {
-                    self.diagnostics
-                        .push(line.error_for_line("a scenario can have only one `cluster` line"));
+                    self.reject(line, "a scenario can have only one `cluster` line");
                 }
             }
             Statement::Traffic(traffic) => {
                 if self.traffic.replace(traffic).is_some() {
-                    self.diagnostics
-                        .push(line.error_for_line("a scenario can have only one `traffic:` line"));
+                    self.reject(line, "a scenario can have only one `traffic:` line");
                 }
             }
             Statement::Seed(seed) => self.run_as.seed = Some(seed),
@@ -177,9 +158,7 @@ impl<'a> ScenarioParser<'a> {
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
                 if known != VolumeTopology::default() {
-                    self.diagnostics.push(
-                        line.error_for_line("a scenario can set the volume topology only once"),
-                    );
+                    self.reject(line, "a scenario can set the volume topology only once");
                 }
             }
             Statement::Unscripted => self.unscripted = true,
@@ -190,15 +169,15 @@ impl<'a> ScenarioParser<'a> {
             Statement::OwnedPodsOnly => self.surroundings.installed.owned_pods_only = true,
             Statement::Environment(setting) => {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
-                    let message = format!("an earlier line says `{earlier}`: remove one of them");
-                    self.diagnostics.push(line.error_for_line(message));
+                    let why = format!("an earlier line says `{earlier}`: remove one of them");
+                    self.reject(line, why);
                 }
             }
             // The only actions allowed in the header are those that create user-owned objects.
-            Statement::Do(Action::User(deed)) if self.place == FileSection::Heading => {
-                let Some(own) = deed.user_object() else { return };
+            Statement::Do(Action::User(action)) if self.place == FileSection::Heading => {
+                let Some(own) = action.user_object() else { return };
                 if self.surroundings.own.contains(&own) {
-                    self.diagnostics.push(line.error_for_line(format!("a {own} already exists")));
+                    self.reject(line, format!("a {own} already exists"));
                 }
                 self.surroundings.own.push(own);
             }
@@ -213,16 +192,15 @@ impl<'a> ScenarioParser<'a> {
 
     fn start_step(&mut self, title: String, line: &Line<'a>) {
         if self.steps.iter().any(|step| step.title == title) {
-            self.diagnostics
-                .push(line.error_for_line(format!("a step named \"{title}\" already exists")));
+            self.reject(line, format!("a step named \"{title}\" already exists"));
         }
         self.place = FileSection::Step;
         self.steps.push(Step { title, instructions: Vec::new() });
-        self.step_lines.push((line.number, line.text));
+        self.step_lines.push(*line);
     }
 
     fn add_instruction(&mut self, instruction: Instruction, line: &Line<'a>) {
-        self.told.push((instruction.clone(), line.number, line.text));
+        self.instructions.push((instruction.clone(), *line));
         match (self.place, instruction) {
             (FileSection::End, Instruction::Expect(expectation)) => self.finally.push(expectation),
             (_, instruction) => {
@@ -238,26 +216,22 @@ impl<'a> ScenarioParser<'a> {
         if let Some(cluster) = &mut self.cluster {
             cluster.tls = self.tls;
             cluster.quota_follows = self.quota_follows;
-        }
-        if let Some(cluster) = &self.cluster {
-            let mut story =
+            let mut state =
                 ScenarioState::new(cluster, self.traffic.is_some(), &self.surroundings.own);
-            story.unscripted = self.unscripted;
+            state.unscripted = self.unscripted;
             let has_zones = self.surroundings.places.volumes == VolumeTopology::Zone;
-            let mut aims = TargetValidator { pods: Some(cluster.size), has_zones };
-            for (instruction, number, text) in &self.told {
-                if let Err(why) = story
-                    .apply_instruction(instruction)
-                    .and_then(|()| aims.validate_instruction(instruction))
-                {
-                    self.diagnostics.push(Line { number: *number, text }.error_for_line(why));
+            let mut targets = TargetValidator { pods: Some(cluster.size), has_zones };
+            for (instruction, line) in &self.instructions {
+                let applied = state.apply_instruction(instruction);
+                if let Err(why) = applied.and_then(|()| targets.validate_instruction(instruction)) {
+                    self.diagnostics.push(line.error_for_line(why));
                     break; // Further errors would only be consequences of this one.
                 }
             }
         }
         match self.cluster {
             Some(cluster) if self.diagnostics.is_empty() => Ok(Scenario {
-                story: self.story,
+                story: leading_comment(text),
                 run_as: self.run_as,
                 cluster,
                 traffic: self.traffic,
@@ -279,24 +253,20 @@ impl<'a> ScenarioParser<'a> {
         if !self.diagnostics.is_empty() {
             return;
         }
-        for (step, (number, text)) in self.steps.iter().zip(&self.step_lines) {
+        for (step, line) in self.steps.iter().zip(&self.step_lines) {
             if step.instructions.is_empty() {
-                let line = Line { number: *number, text };
-                self.diagnostics
-                    .push(line.error_for_line("this step has no actions or expectations"));
+                let why = "this step has no actions or expectations";
+                self.diagnostics.push(line.error_for_line(why));
             }
         }
-        let last = Line {
-            number: text.lines().count().max(1),
-            text: text.lines().last().unwrap_or_default(),
-        };
+        let number = text.lines().count().max(1);
+        let last = Line { number, text: text.lines().last().unwrap_or_default() };
         if self.cluster.is_none() {
             let message = "the file ends without a line `cluster NAME: size SIZE, version VERSION`";
-            self.diagnostics.push(last.error_for_line(message));
+            self.reject(&last, message);
         }
         if self.steps.is_empty() {
-            self.diagnostics
-                .push(last.error_for_line("the file ends without a single `step \"TITLE\"`"));
+            self.reject(&last, "the file ends without a single `step \"TITLE\"`");
         }
     }
 }

@@ -35,24 +35,14 @@ impl fmt::Display for Scenario {
         if !self.finally.is_empty() {
             writeln!(f, "\nfinally")?;
         }
-        for expectation in &self.finally {
-            writeln!(f, "  {expectation}")?;
-        }
-        Ok(())
+        self.finally.iter().try_for_each(|expectation| writeln!(f, "  {expectation}"))
     }
 }
 
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            name,
-            size,
-            version,
-            volumes,
-            // These are printed on separate lines.
-            tls: _,
-            quota_follows: _,
-        } = self;
+        // `tls` and `quota_follows` are printed on separate lines.
+        let Self { name, size, version, volumes, tls: _, quota_follows: _ } = self;
         write!(f, "cluster {name}: size {size}, version {version}")?;
         match volumes {
             VolumeRetention::Kept => Ok(()),
@@ -71,10 +61,7 @@ impl fmt::Display for Traffic {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "step \"{}\"", self.title)?;
-        for instruction in &self.instructions {
-            writeln!(f, "  {instruction}")?;
-        }
-        Ok(())
+        self.instructions.iter().try_for_each(|instruction| writeln!(f, "  {instruction}"))
     }
 }
 
@@ -90,9 +77,9 @@ impl fmt::Display for Instruction {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::User(deed) => deed.fmt(f),
+            Self::User(action) => action.fmt(f),
             Self::Wait(span) => write!(f, "wait {span}"),
-            Self::Strike(strike) => strike.fmt(f),
+            Self::Strike(scheduled) => scheduled.fmt(f),
             Self::Heal => f.write_str("heal everything"),
         }
     }

@@ -21,9 +21,7 @@ const NUMBER_WORDS: [&str; 11] =
 pub enum Value {
     Number(u32),
     Seed(u64),
-    /// A duration.
     Span(Span),
-    /// An etcd version.
     Version(EtcdVersion),
     /// A name or a title.
     Text(String),
@@ -33,7 +31,6 @@ pub enum Value {
     /// A call that the operator makes to etcd or Kubernetes.
     Call(OperatorCall),
     Fault(Fault),
-    /// A status condition type.
     Condition(Condition),
     Truth(bool),
     /// A Kubernetes object kind.
@@ -86,9 +83,7 @@ pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
 
 /// Parses `words` as a value of the given slot type.
 pub(super) fn parse_value(slot: &str, words: &[Word]) -> Result<Value, String> {
-    let Some(word) = words.first() else {
-        return Err(format!("{} is missing", describe(slot)));
-    };
+    let Some(word) = words.first() else { return Err(format!("{} is missing", describe(slot))) };
     if matches!(slot, "member" | "peer") {
         return parse_member(words);
     }
@@ -137,14 +132,16 @@ pub(super) fn parse_value(slot: &str, words: &[Word]) -> Result<Value, String> {
 }
 
 fn parse_number(text: &str, least: u32, most: u32) -> Result<Value, String> {
+    parse_in_range(text, least, most).map(Value::Number)
+}
+
+fn parse_in_range(text: &str, least: u32, most: u32) -> Result<u32, String> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let number = digits.then(|| text.parse::<u32>().ok()).flatten();
     let spelt = (0..).zip(NUMBER_WORDS).find(|(_, word)| word.eq_ignore_ascii_case(text));
     let number = number.or(spelt.map(|(number, _)| number));
-    match number.filter(|number| (least..=most).contains(number)) {
-        Some(number) => Ok(Value::Number(number)),
-        None => Err(format!("`{text}` is not a number from {least} to {most}")),
-    }
+    let number = number.filter(|number| (least..=most).contains(number));
+    number.ok_or_else(|| format!("`{text}` is not a number from {least} to {most}"))
 }
 
 /// Splits a pod name into its cluster name and ordinal.
@@ -195,18 +192,11 @@ fn parse_member(words: &[Word]) -> Result<Value, String> {
         ["a", "zone"] => FaultTarget::Zone,
         ["all", "members"] => FaultTarget::All,
         ["any", "member"] => FaultTarget::Any,
-        [count, "followers"] => match parse_number(count, 2, MAX_CLUSTER_SIZE - 1)? {
-            Value::Number(count) => FaultTarget::Followers(count),
-            _ => return Err(format!("`{count}` is not a number")),
-        },
-        ["member", ordinal] => match parse_number(ordinal, 0, MAX_CLUSTER_SIZE)? {
-            Value::Number(ordinal) => FaultTarget::Ordinal(ordinal),
-            _ => return Err(format!("`{ordinal}` is not a number")),
-        },
-        _ => {
-            let text = texts.join(" ");
-            return Err(format!("`{text}` is not {}", describe("member")));
+        [count, "followers"] => {
+            FaultTarget::Followers(parse_in_range(count, 2, MAX_CLUSTER_SIZE - 1)?)
         }
+        ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
+        _ => return Err(format!("`{}` is not {}", texts.join(" "), describe("member"))),
     };
     Ok(Value::Member(target))
 }

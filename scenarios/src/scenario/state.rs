@@ -5,17 +5,13 @@
 
 use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, VolumeRetention};
 
-const NO_SECOND_CLUSTER_ERROR: &str =
-    "there is no second cluster at this point: add `create a second cluster of size 1` first";
-
 const NO_ETCD_USER_ERROR: &str =
     "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
-const NO_DRILLS_ERROR: &str =
-    "no drills are scheduled at this point: add `schedule backups and drills every 2m` first";
-
-const EXTERNAL_MEMBERS_ERROR: &str =
-    "the cluster still has external members at this point: add `let the others go` first";
+/// Fails with the message `why` unless `condition` holds.
+pub(super) fn ensure(condition: bool, why: &str) -> Result<(), String> {
+    if condition { Ok(()) } else { Err(why.to_owned()) }
+}
 
 /// A scenario's progress towards a target for point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,11 +106,11 @@ impl ScenarioState {
     /// Fails if the instruction is invalid at this point. The message says why and how to fix it.
     pub fn apply_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
-            Instruction::Do(Action::User(deed)) => (deed.row.tell)(self, deed),
-            Instruction::Do(Action::Strike(strike)) if strike.fault.target().is_some() => {
+            Instruction::Do(Action::User(action)) => (action.row.tell)(self, action),
+            Instruction::Do(Action::Strike(scheduled)) if scheduled.fault.target().is_some() => {
                 self.require_cluster().map(drop)
             }
-            Instruction::Do(Action::Strike(strike)) if strike.fault.factor().is_some() => {
+            Instruction::Do(Action::Strike(scheduled)) if scheduled.fault.factor().is_some() => {
                 self.require_traffic()
             }
             Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
@@ -147,7 +143,6 @@ impl ScenarioState {
         self.fits || self.own.iter().any(UserObject::restricts_admission)
     }
 
-    /// The name of the EtcdCluster.
     pub(super) fn cluster_name(&self) -> &str {
         &self.cluster.name
     }
@@ -160,79 +155,67 @@ impl ScenarioState {
     pub(super) fn require_cluster(&self) -> Result<u32, String> {
         self.size.ok_or_else(|| {
             let what = if self.created { "was deleted before" } else { "is not created yet at" };
-            let cure = if self.created { "" } else { ": add `create the cluster` first" };
-            format!("the cluster {what} this point{cure}")
+            let fix = if self.created { "" } else { ": add `create the cluster` first" };
+            format!("the cluster {what} this point{fix}")
         })
     }
 
     pub(super) fn require_no_cluster(&self) -> Result<(), String> {
-        let why = || "the cluster already exists at this point".to_owned();
-        self.size.is_none().then_some(()).ok_or_else(why)
+        ensure(self.size.is_none(), "the cluster already exists at this point")
     }
 
     pub(super) fn require_second_cluster(&self) -> Result<u32, String> {
-        self.beside.ok_or_else(|| NO_SECOND_CLUSTER_ERROR.to_owned())
+        let fix = "add `create a second cluster of size 1` first";
+        self.beside.ok_or_else(|| format!("there is no second cluster at this point: {fix}"))
     }
 
     pub(super) fn require_unscripted(&self) -> Result<(), String> {
-        let why =
-            || "this needs the oracles: add the line `unscripted` before the first step".to_owned();
-        self.unscripted.then_some(()).ok_or_else(why)
+        let why = "this needs the oracles: add the line `unscripted` before the first step";
+        ensure(self.unscripted, why)
     }
 
     pub(super) fn require_backup(&self) -> Result<(), String> {
-        let why = || "there is no backup: add `back up the cluster` first".to_owned();
-        self.backed_up.then_some(()).ok_or_else(why)
+        ensure(self.backed_up, "there is no backup: add `back up the cluster` first")
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let first =
-            "add `note what the cluster has` and `expect what was noted is stored within 5m` first";
-        let is_stored = self.moment == Some(RestoreTargetStage::Stored);
-        is_stored
-            .then_some(())
-            .ok_or_else(|| format!("no restore target is known to be in the backup store: {first}"))
+        let why = "no restore target is known to be in the backup store: add `note what the \
+                   cluster has` and `expect what was noted is stored within 5m` first";
+        ensure(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
     pub(super) fn require_etcd_user(&self) -> Result<(), String> {
-        (self.tenant == Some(true)).then_some(()).ok_or_else(|| NO_ETCD_USER_ERROR.to_owned())
+        ensure(self.tenant == Some(true), NO_ETCD_USER_ERROR)
     }
 
     fn apply_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         match expectation {
             Expectation::Beside { count, .. } => {
                 let size = self.require_second_cluster()?;
-                if *count != size {
-                    return Err(format!(
-                        "the second cluster's desired size is {size} at this point"
-                    ));
-                }
+                let why = format!("the second cluster's desired size is {size} at this point");
+                ensure(*count == size, &why)
             }
-            Expectation::Members { count, .. } | Expectation::Stays { count, .. } => {
-                let size = self.check_expected_size(*count)?;
-                if matches!(expectation, Expectation::Members { .. }) {
-                    (self.least, self.claims_go) = (size, false);
-                }
+            Expectation::Members { count, .. } => {
+                self.check_expected_size(*count)?;
+                (self.least, self.claims_go) = (*count, false);
+                Ok(())
             }
+            Expectation::Stays { count, .. } => self.check_expected_size(*count),
             Expectation::Tenant { admitted, .. } => {
-                self.require_cluster().map(drop)?;
-                match (self.tenant, admitted) {
-                    (None, _) | (Some(false), true) => return Err(NO_ETCD_USER_ERROR.to_owned()),
-                    (Some(true), false) => {
-                        return Err(
-                            "the EtcdUser still exists: add `delete the EtcdUser` first".to_owned()
-                        );
-                    }
-                    (Some(true), true) | (Some(false), false) => {}
+                self.require_cluster()?;
+                if *admitted || self.tenant.is_none() {
+                    return self.require_etcd_user();
                 }
+                let why = "the EtcdUser still exists: add `delete the EtcdUser` first";
+                ensure(self.tenant == Some(false), why)
             }
             Expectation::Oracle { .. } => {
-                self.require_unscripted().and(self.require_cluster().map(drop))?
+                self.require_unscripted().and(self.require_cluster().map(drop))
             }
-            Expectation::NothingLeft { .. } => self.require_deleted(VolumeRetention::Deleted)?,
-            Expectation::OnlyVolumesLeft { .. } => self.require_deleted(VolumeRetention::Kept)?,
+            Expectation::NothingLeft { .. } => self.require_deleted(VolumeRetention::Deleted),
+            Expectation::OnlyVolumesLeft { .. } => self.require_deleted(VolumeRetention::Kept),
             Expectation::Condition { .. } | Expectation::StatusNames { .. } => {
-                self.require_cluster().map(drop)?;
+                self.require_cluster().map(drop)
             }
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
@@ -240,22 +223,18 @@ impl ScenarioState {
             | Expectation::Restored { .. }
             | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
-            | Expectation::MomentReadable => self.apply_backup_expectation(expectation)?,
-            Expectation::NoStall { .. } | Expectation::WritesReadable => self.require_readable()?,
+            | Expectation::MomentReadable => self.apply_backup_expectation(expectation),
+            Expectation::NoStall { .. } | Expectation::WritesReadable => self.require_readable(),
             Expectation::SameData => {
-                if self.require_cluster()? == 0 {
-                    return Err(
-                        "there are no members to compare while the cluster is at size 0".to_owned()
-                    );
-                }
+                let why = "there are no members to compare while the cluster is at size 0";
+                ensure(self.require_cluster()? > 0, why)
             }
-            Expectation::OwnUntouched if self.own.is_empty() => {
-                let why = "the user owns no objects at this point";
-                return Err(format!("{why}: add `a ConfigMap named NAME exists` first"));
-            }
-            Expectation::OwnUntouched | Expectation::NoViolation => {}
+            Expectation::OwnUntouched => ensure(
+                !self.own.is_empty(),
+                "the user owns no objects at this point: add `a ConfigMap named NAME exists` first",
+            ),
+            Expectation::NoViolation => Ok(()),
         }
-        Ok(())
     }
 
     /// Checks that the backup, drill or restore that `expectation` refers to was requested earlier.
@@ -266,96 +245,70 @@ impl ScenarioState {
             | Expectation::BackupReadable
                 if !self.backed_up =>
             {
-                return Err(
-                    "no backup was requested before this point: add `back up the cluster` first"
-                        .to_owned(),
-                );
+                let fix = "add `back up the cluster` first";
+                Err(format!("no backup was requested before this point: {fix}"))
             }
-            Expectation::BackupReadable => self.require_cluster().map(drop)?,
+            Expectation::BackupReadable => self.require_cluster().map(drop),
             Expectation::Drilled { .. } => {
-                if self.require_cluster()? == 0 {
-                    return Err("nothing is backed up while the cluster is at size 0".to_owned());
-                }
-                if !self.has_drills {
-                    return Err(NO_DRILLS_ERROR.to_owned());
-                }
+                let size = self.require_cluster()?;
+                ensure(size > 0, "nothing is backed up while the cluster is at size 0")?;
+                let why = "no drills are scheduled at this point: add `schedule backups and \
+                           drills every 2m` first";
+                ensure(self.has_drills, why)
             }
             Expectation::MomentStored { .. } => {
                 self.require_cluster()?;
-                if self.moment < Some(RestoreTargetStage::Noted) {
-                    return Err(
-                        "no restore target was recorded before this point: add `note what the \
-                         cluster has` first"
-                            .to_owned(),
-                    );
-                }
+                let why = "no restore target was recorded before this point: add `note what the \
+                           cluster has` first";
+                ensure(self.moment >= Some(RestoreTargetStage::Noted), why)?;
                 self.moment = Some(RestoreTargetStage::Stored);
+                Ok(())
             }
             Expectation::MomentReadable => {
-                self.require_cluster()?;
-                self.require_restore_target()?;
+                self.require_cluster().and(self.require_restore_target())
             }
-            Expectation::Restored { .. } if !self.goes_back => {
-                return Err(
-                    "no restore was requested before this point: add `restore the cluster in \
-                     place` first"
-                        .to_owned(),
-                );
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
-    /// Returns the size.
-    fn check_expected_size(&self, count: u32) -> Result<u32, String> {
-        let size = self.require_cluster()?;
-        if count != size {
-            return Err(format!("the cluster's desired size is {size} at this point"));
-        }
-        if self.paused {
-            return Err("the cluster is paused: add `end the pause` first".to_owned());
-        }
-        (!self.guest || size == 0).then_some(size).ok_or_else(|| EXTERNAL_MEMBERS_ERROR.to_owned())
-    }
-
-    fn require_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
-        if self.size.is_some() || !self.created {
-            return Err(
-                "the cluster was not deleted before this point: add `delete the cluster` first"
-                    .to_owned(),
-            );
-        }
-        match (volumes, self.cluster.volumes) {
-            (VolumeRetention::Deleted, VolumeRetention::Kept) => {
-                Err("this cluster's volumes are kept: expect \
-                `only volumes are left`, or end the heading with `, volumes deleted with it`"
-                    .to_owned())
-            }
-            (VolumeRetention::Kept, VolumeRetention::Deleted) => {
-                Err("this cluster's volumes are deleted with it: expect `nothing is left`"
-                    .to_owned())
+            Expectation::Restored { .. } => {
+                let why = "no restore was requested before this point: add `restore the cluster \
+                           in place` first";
+                ensure(self.goes_back, why)
             }
             _ => Ok(()),
         }
     }
 
+    /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
+    fn check_expected_size(&self, count: u32) -> Result<(), String> {
+        let size = self.require_cluster()?;
+        ensure(count == size, &format!("the cluster's desired size is {size} at this point"))?;
+        ensure(!self.paused, "the cluster is paused: add `end the pause` first")?;
+        let why =
+            "the cluster still has external members at this point: add `let the others go` first";
+        ensure(!self.guest || size == 0, why)
+    }
+
+    fn require_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
+        let why = "the cluster was not deleted before this point: add `delete the cluster` first";
+        ensure(self.size.is_none() && self.created, why)?;
+        let why = match self.cluster.volumes {
+            VolumeRetention::Kept => {
+                "this cluster's volumes are kept: expect `only volumes are left`, or end the \
+                 heading with `, volumes deleted with it`"
+            }
+            VolumeRetention::Deleted => {
+                "this cluster's volumes are deleted with it: expect `nothing is left`"
+            }
+        };
+        ensure(volumes == self.cluster.volumes, why)
+    }
+
     fn require_traffic(&self) -> Result<(), String> {
-        if !self.traffic {
-            return Err(
-                "this needs client traffic: add a `traffic:` line before the first step".to_owned()
-            );
-        }
-        Ok(())
+        let why = "this needs client traffic: add a `traffic:` line before the first step";
+        ensure(self.traffic, why)
     }
 
     fn require_readable(&self) -> Result<(), String> {
         self.require_traffic()?;
-        match self.require_cluster()? {
-            0 if self.elsewhere > Some(0) => Ok(()),
-            0 => Err("nothing can be read while the cluster is at size 0".to_owned()),
-            _ => Ok(()),
-        }
+        let has_members = self.require_cluster()? > 0 || self.elsewhere > Some(0);
+        ensure(has_members, "nothing can be read while the cluster is at size 0")
     }
 }

@@ -23,7 +23,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 pub static CREATE: ActionDefinition = ActionDefinition {
     words: "create the cluster",
     meaning: "the user creates the cluster",
-    tell: |story, _| story.create_cluster(),
+    tell: |state, _| state.create_cluster(),
     data: DataEffect::Begins,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, None)),
     ..DEFAULT_ACTION
@@ -33,9 +33,9 @@ pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     words: "create the cluster again from its manifest",
     meaning: "the user reapplies the manifest that last created the cluster, including any backup \
          that it restores from",
-    tell: |story, _| {
-        let is_first = story.require_no_cluster().is_ok() && !story.was_created();
-        if is_first { story.require_cluster().map(drop) } else { story.create_cluster() }
+    tell: |state, _| {
+        let is_first = state.require_no_cluster().is_ok() && !state.was_created();
+        if is_first { state.require_cluster().map(drop) } else { state.create_cluster() }
     },
     data: DataEffect::BeginsAgain,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.original_bootstrap())),
@@ -45,12 +45,12 @@ pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
 pub static SCALE: ActionDefinition = ActionDefinition {
     words: "scale to <size>",
     meaning: "the user sets the number of members",
-    tell: |story, it| match story.require_cluster()? {
+    tell: |state, it| match state.require_cluster()? {
         now if now == it.number() => Err(format!("the desired cluster size is already {now}")),
         now => {
             // Scaling up from zero rejoins the external members, which kept running.
-            story.guest |= now == 0 && story.elsewhere > Some(0);
-            story.resize(it.number());
+            state.guest |= now == 0 && state.elsewhere > Some(0);
+            state.resize(it.number());
             Ok(())
         }
     },
@@ -62,9 +62,9 @@ pub static SCALE: ActionDefinition = ActionDefinition {
 pub static UPGRADE: ActionDefinition = ActionDefinition {
     words: "upgrade to <version>",
     meaning: "the user sets the etcd version",
-    tell: |story, it| {
-        story.require_cluster()?;
-        story.version = it.version().unwrap_or(story.version);
+    tell: |state, it| {
+        state.require_cluster()?;
+        state.version = it.version().unwrap_or(state.version);
         Ok(())
     },
     act: |user, cluster, it| {
@@ -78,12 +78,8 @@ pub static LIMIT_MEMORY: ActionDefinition = ActionDefinition {
     words: "limit memory to <mebibytes> MiB",
     meaning: "the user limits the memory of each member",
     act: |user, cluster, it| {
-        let memory = format!("{}Mi", it.number());
-        Box::pin(user.change_spec(
-            cluster,
-            it,
-            json!({"resources": {"limits": {"memory": memory}}}),
-        ))
+        let limits = json!({"memory": format!("{}Mi", it.number())});
+        Box::pin(user.change_spec(cluster, it, json!({"resources": {"limits": limits}})))
     },
     ..DEFAULT_ACTION
 };
@@ -91,9 +87,9 @@ pub static LIMIT_MEMORY: ActionDefinition = ActionDefinition {
 pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
     words: "grow volumes to <gibibytes> GiB",
     meaning: "the user sets the size of the members' volumes",
-    tell: |story, it| {
-        story.require_cluster()?;
-        story.volume = it.number();
+    tell: |state, it| {
+        state.require_cluster()?;
+        state.volume = it.number();
         Ok(())
     },
     act: |user, cluster, it| {
@@ -152,9 +148,9 @@ pub static DISABLE_TLS: ActionDefinition = ActionDefinition {
 pub static DELETE: ActionDefinition = ActionDefinition {
     words: "delete the cluster",
     meaning: "the clients stop, then the user deletes the cluster",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.size = None;
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.size = None;
         Ok(())
     },
     data: DataEffect::Ends,

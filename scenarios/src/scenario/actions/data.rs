@@ -2,7 +2,10 @@
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
 pub use crate::compat::scenario_actions_data::*;
-use crate::scenario::{cron_schedule, state::RestoreTargetStage};
+use crate::scenario::{
+    cron_schedule,
+    state::{RestoreTargetStage, ensure},
+};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &BACK_UP,
@@ -23,9 +26,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 pub static BACK_UP: ActionDefinition = ActionDefinition {
     words: "back up the cluster",
     meaning: "the user records the expected contents, then requests a backup to a PVC",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.backed_up = true;
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.backed_up = true;
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.request_backup(cluster)),
@@ -36,16 +39,15 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     words: "schedule backups and drills every <duration>",
     meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
          interval",
-    tell: |story, it| {
-        story.require_cluster()?;
-        story.has_drills = true;
+    tell: |state, it| {
+        state.require_cluster()?;
+        state.has_drills = true;
         cron_schedule(it.duration_arg()).map(drop)
     },
     act: |user, cluster, it| {
         // The parser has already rejected intervals that have no cron schedule.
-        Box::pin(
-            user.schedule_backups(cluster, cron_schedule(it.duration_arg()).unwrap_or_default()),
-        )
+        let schedule = cron_schedule(it.duration_arg()).unwrap_or_default();
+        Box::pin(user.schedule_backups(cluster, schedule))
     },
     ..DEFAULT_ACTION
 };
@@ -53,26 +55,26 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
 pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
     words: "create the cluster from its backup",
     meaning: "the user recreates the cluster from its last backup, with the spec in the scenario header",
-    tell: |story, _| {
-        story.require_no_cluster()?;
-        story.require_backup()?;
-        story.create_cluster()
+    tell: |state, _| {
+        state.require_no_cluster()?;
+        state.require_backup()?;
+        state.create_cluster()
     },
     data: DataEffect::Returns,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.bootstrap_from_backup())),
     ..DEFAULT_ACTION
 };
 
+const STOPPED_ERROR: &str = "the cluster is stopped at this point: scale it up first";
+
 pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     words: "restore the cluster in place",
     meaning: "the user restores the last backup into the existing cluster; clients stop until the \
          restore completes",
-    tell: |story, _| {
-        if story.require_cluster()? == 0 {
-            return Err("the cluster is stopped at this point: scale it up first".to_owned());
-        }
-        story.require_backup()?;
-        story.goes_back = true;
+    tell: |state, _| {
+        ensure(state.require_cluster()? > 0, STOPPED_ERROR)?;
+        state.require_backup()?;
+        state.goes_back = true;
         Ok(())
     },
     data: DataEffect::GoesBack,
@@ -84,14 +86,11 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     words: "store every write within <duration>",
     meaning: "the user enables continuous backup: each write reaches the backup store within this \
          time (1s to 5m)",
-    tell: |story, it| {
-        story.require_cluster()?;
+    tell: |state, it| {
+        state.require_cluster()?;
         let seconds = it.duration_arg().duration().as_secs();
-        let is_taken = (1..=300).contains(&seconds);
-        is_taken
-            .then_some(())
-            .ok_or_else(|| "the duration must be between 1s and 5m".to_owned())?;
-        story.moment = story.moment.max(Some(RestoreTargetStage::Followed));
+        ensure((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
+        state.moment = state.moment.max(Some(RestoreTargetStage::Followed));
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.enable_continuous_backup(cluster, it.duration_arg())),
@@ -102,12 +101,11 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     words: "note what the cluster has",
     meaning: "the user records a restore target: the current revision and every key with its value, \
          versions and lease",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story
-            .moment
-            .ok_or("continuous backup is not enabled: add `store every write within 5s` first")?;
-        story.moment = Some(RestoreTargetStage::Noted);
+    tell: |state, _| {
+        state.require_cluster()?;
+        let why = "continuous backup is not enabled: add `store every write within 5s` first";
+        state.moment.ok_or(why)?;
+        state.moment = Some(RestoreTargetStage::Noted);
         Ok(())
     },
     act: |user, _, _| Box::pin(user.record_restore_target()),
@@ -118,12 +116,10 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     words: "restore the cluster to what was noted",
     meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
          revision",
-    tell: |story, _| {
-        if story.require_cluster()? == 0 {
-            return Err("the cluster is stopped at this point: scale it up first".to_owned());
-        }
-        story.require_restore_target()?;
-        story.goes_back = true;
+    tell: |state, _| {
+        ensure(state.require_cluster()? > 0, STOPPED_ERROR)?;
+        state.require_restore_target()?;
+        state.goes_back = true;
         Ok(())
     },
     data: DataEffect::GoesBack,
@@ -135,10 +131,10 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     words: "create the cluster from all that was stored",
     meaning: "the user recreates the cluster from the latest write in the backup store, with the \
          spec in the scenario header",
-    tell: |story, _| {
-        story.require_no_cluster()?;
-        story.require_restore_target()?;
-        story.create_cluster()
+    tell: |state, _| {
+        state.require_no_cluster()?;
+        state.require_restore_target()?;
+        state.create_cluster()
     },
     data: DataEffect::Returns,
     act: |user, cluster, _| {
@@ -159,9 +155,9 @@ pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
 static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
     words: "note the word that the status asks for",
     meaning: "the user saves the approval command from the status without running it yet",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.noted = true;
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.noted = true;
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.save_approval(&cluster.name)),
@@ -171,11 +167,10 @@ static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
 static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
     words: "give the word that was noted",
     meaning: "the user runs the saved approval command, even if the status no longer asks for it",
-    tell: |story, _| {
-        story.require_cluster()?;
+    tell: |state, _| {
+        state.require_cluster()?;
         let first = "add `note the word that the status asks for` first";
-        let why = || format!("no approval was saved before this point: {first}");
-        story.noted.then_some(()).ok_or_else(why)
+        ensure(state.noted, &format!("no approval was saved before this point: {first}"))
     },
     act: |user, cluster, _| Box::pin(user.apply_saved_approval(&cluster.name)),
     ..DEFAULT_ACTION

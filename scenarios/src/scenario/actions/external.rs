@@ -1,7 +1,7 @@
 //! Actions for the user's own objects, EtcdUsers, cert-manager issuers, a second cluster and external members.
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
-use crate::client::second_cluster_name;
+use crate::{client::second_cluster_name, scenario::state::ensure};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_USER_OBJECT,
@@ -25,12 +25,10 @@ pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
     meaning: "the user creates an unrelated object with this name; a ResourceQuota requires a memory \
          limit on every pod, and a LimitRange requires 5 GiB per volume",
-    tell: |story, it| {
+    tell: |state, it| {
         if let Some(own) = it.user_object() {
-            if story.own.contains(&own) {
-                return Err(format!("a {own} already exists at this point"));
-            }
-            story.own.push(own);
+            ensure(!state.own.contains(&own), &format!("a {own} already exists at this point"))?;
+            state.own.push(own);
         }
         Ok(())
     },
@@ -41,11 +39,11 @@ pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
 pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "delete the <kind> named <name>",
     meaning: "the user deletes this user-owned object",
-    tell: |story, it| {
-        let found = story.own.iter().position(|own| it.user_object().as_ref() == Some(own));
+    tell: |state, it| {
+        let found = state.own.iter().position(|own| it.user_object().as_ref() == Some(own));
         let own = it.user_object().map_or_else(String::new, |own| own.to_string());
         let why = || format!("the user has no {own} at this point: add `a {own} exists` first");
-        story.own.remove(found.ok_or_else(why)?);
+        state.own.remove(found.ok_or_else(why)?);
         Ok(())
     },
     act: |user, _, it| Box::pin(user.delete_user_object(it.user_object())),
@@ -55,12 +53,10 @@ pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
 pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     words: "create an EtcdUser",
     meaning: "an application gets a client certificate with access to keys under `tenant/`",
-    tell: |story, _| {
-        story.require_cluster()?;
-        if story.tenant == Some(true) {
-            return Err("an EtcdUser already exists at this point".to_owned());
-        }
-        story.tenant = Some(true);
+    tell: |state, _| {
+        state.require_cluster()?;
+        ensure(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
+        state.tenant = Some(true);
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.create_etcd_user(cluster)),
@@ -70,9 +66,9 @@ pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
 pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     words: "delete the EtcdUser",
     meaning: "the user deletes the EtcdUser, which revokes the application's access",
-    tell: |story, _| {
-        story.require_etcd_user()?;
-        story.tenant = Some(false);
+    tell: |state, _| {
+        state.require_etcd_user()?;
+        state.tenant = Some(false);
         Ok(())
     },
     act: |user, _, _| Box::pin(user.delete_etcd_user()),
@@ -81,9 +77,9 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
 
 /// Defaults for actions that change the CA. Members restart when the CA changes, and again as it becomes trusted.
 pub(super) const DEFAULT_CA_ACTION: ActionDefinition = ActionDefinition {
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.awaits_signer = true;
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.awaits_signer = true;
         Ok(())
     },
     ..DEFAULT_ACTION
@@ -123,11 +119,9 @@ pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
 pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create a second cluster of size <size>",
     meaning: "the user creates a second EtcdCluster, which no fault targets",
-    tell: |story, it| {
-        if story.beside.is_some() {
-            return Err("the second cluster exists already at this point".to_owned());
-        }
-        story.beside = Some(it.number());
+    tell: |state, it| {
+        ensure(state.beside.is_none(), "the second cluster exists already at this point")?;
+        state.beside = Some(it.number());
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.create_second_cluster(cluster, it.number())),
@@ -137,12 +131,12 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
 pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "scale the second cluster to <size>",
     meaning: "the user sets the size of the second EtcdCluster",
-    tell: |story, it| match story.require_second_cluster()? {
+    tell: |state, it| match state.require_second_cluster()? {
         now if now == it.number() => {
             Err(format!("the desired size of the second cluster is already {now}"))
         }
         _ => {
-            story.beside = Some(it.number());
+            state.beside = Some(it.number());
             Ok(())
         }
     },
@@ -158,14 +152,10 @@ pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "an etcd cluster of <size> runs already",
     meaning: "the user runs an external etcd cluster in a separate StatefulSet, and clients start \
          using it",
-    tell: |story, it| {
-        story.require_no_cluster()?;
-        story
-            .elsewhere
-            .is_none()
-            .then_some(())
-            .ok_or_else(|| EXTERNAL_MEMBERS_EXIST_ERROR.to_owned())?;
-        story.elsewhere = Some(it.number());
+    tell: |state, it| {
+        state.require_no_cluster()?;
+        ensure(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
+        state.elsewhere = Some(it.number());
         Ok(())
     },
     data: DataEffect::Begins,
@@ -176,13 +166,13 @@ pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
 pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create the cluster by joining it",
     meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
-    tell: |story, _| {
+    tell: |state, _| {
         let first = RUN_EXTERNAL_CLUSTER.words;
         let why =
-            || format!("there is no external cluster to join at this point: add `{first}` first");
-        story.elsewhere.map(drop).ok_or_else(why)?;
-        story.create_cluster()?;
-        story.guest = true;
+            format!("there is no external cluster to join at this point: add `{first}` first");
+        state.elsewhere.ok_or(why)?;
+        state.create_cluster()?;
+        state.guest = true;
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.join_external_cluster(cluster)),
@@ -193,14 +183,12 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
     words: "let the others go",
     meaning: "the user ensures that the external members will not be restarted, then approves their \
          removal",
-    tell: |story, _| {
-        story.require_cluster()?;
-        let why = || {
-            "there are no external members to remove at this point: the cluster has not joined any"
-                .to_owned()
-        };
-        story.guest.then_some(()).ok_or_else(why)?;
-        (story.guest, story.elsewhere) = (false, Some(0));
+    tell: |state, _| {
+        state.require_cluster()?;
+        let why =
+            "there are no external members to remove at this point: the cluster has not joined any";
+        ensure(state.guest, why)?;
+        (state.guest, state.elsewhere) = (false, Some(0));
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.remove_external_members(&cluster.name)),
@@ -211,14 +199,10 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     words: "add <size> members elsewhere",
     meaning: "the user adds external members by hand, one at a time, and waits until the status \
          lists them",
-    tell: |story, it| {
-        story.require_cluster()?;
-        story
-            .elsewhere
-            .is_none()
-            .then_some(())
-            .ok_or_else(|| EXTERNAL_MEMBERS_EXIST_ERROR.to_owned())?;
-        story.elsewhere = Some(it.number());
+    tell: |state, it| {
+        state.require_cluster()?;
+        ensure(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
+        state.elsewhere = Some(it.number());
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.add_external_members(cluster, it.number())),
@@ -228,15 +212,11 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
 pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     words: "delete the external members",
     meaning: "the external members are permanently deleted, but may remain in etcd's membership",
-    tell: |story, _| {
-        let why = || {
-            format!(
-                "there are no external members at this point: add `{}` first",
-                RUN_EXTERNAL_CLUSTER.words
-            )
-        };
-        story.elsewhere.filter(|count| *count > 0).ok_or_else(why)?;
-        story.elsewhere = Some(0);
+    tell: |state, _| {
+        let first = RUN_EXTERNAL_CLUSTER.words;
+        let why = format!("there are no external members at this point: add `{first}` first");
+        ensure(state.elsewhere > Some(0), &why)?;
+        state.elsewhere = Some(0);
         Ok(())
     },
     act: |user, _, _| Box::pin(user.delete_external_members()),

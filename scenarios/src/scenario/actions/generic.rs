@@ -7,7 +7,10 @@ use serde_json::Value;
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect, UserAction};
 use crate::{
     oracles::advice::AdvicePolicy,
-    scenario::{MAX_CLUSTER_SIZE, state::ScenarioState},
+    scenario::{
+        MAX_CLUSTER_SIZE,
+        state::{ScenarioState, ensure},
+    },
 };
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -26,10 +29,10 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     words: "create the cluster with <yaml>",
     meaning: "the user creates the cluster in the scenario header, with this YAML merged into its spec",
-    tell: |story, it| {
-        story.create_cluster()?;
-        story.guest |= json_path::get(it.yaml().value(), "bootstrap.join").is_some();
-        check_patch(story, it)
+    tell: |state, it| {
+        state.create_cluster()?;
+        state.guest |= json_path::get(it.yaml().value(), "bootstrap.join").is_some();
+        check_patch(state, it)
     },
     data: DataEffect::Begins,
     act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml())),
@@ -45,23 +48,19 @@ pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     ..DEFAULT_ACTION
 };
 
-fn check_patch(story: &mut ScenarioState, deed: &UserAction) -> Result<(), String> {
-    story.require_cluster()?;
-    if deed.yaml().value().get("spec").is_some() {
-        return Err(
-            "the YAML is applied to the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`"
-                .to_owned(),
-        );
-    }
-    track_size(story, deed.yaml().value());
+fn check_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
+    state.require_cluster()?;
+    let why = "the YAML is applied to the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`";
+    ensure(action.yaml().value().get("spec").is_none(), why)?;
+    track_size(state, action.yaml().value());
     Ok(())
 }
 
 /// Tracks the size in `spec`, against which `expect N members` is validated.
-fn track_size(story: &mut ScenarioState, spec: &Value) {
+fn track_size(state: &mut ScenarioState, spec: &Value) {
     let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(size) = size.filter(|it| *it <= MAX_CLUSTER_SIZE) {
-        story.resize(size);
+        state.resize(size);
     }
 }
 
@@ -81,12 +80,8 @@ pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value> on pod <ordinal>",
     meaning: "the user annotates the member's pod with this ordinal",
     act: |user, cluster, it| {
-        Box::pin(user.annotate_pod(
-            &cluster.name,
-            it.number(),
-            it.annotation_key(),
-            it.annotation_value(),
-        ))
+        let (key, value) = (it.annotation_key(), it.annotation_value());
+        Box::pin(user.annotate_pod(&cluster.name, it.number(), key, value))
     },
     ..DEFAULT_ACTION
 };
@@ -106,21 +101,19 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     ..DEFAULT_ACTION
 };
 
-fn check_manifest(story: &mut ScenarioState, deed: &UserAction) -> Result<(), String> {
-    let manifest = deed.yaml().value();
+fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
+    let manifest = action.yaml().value();
     let text = |path: &str| json_path::get(manifest, path).and_then(Value::as_str);
-    if let Some(field) =
-        ["apiVersion", "kind", "metadata.name"].into_iter().find(|it| text(it).is_none())
-    {
-        return Err(format!("the manifest has no `{field}`"));
+    for field in ["apiVersion", "kind", "metadata.name"] {
+        text(field).ok_or_else(|| format!("the manifest has no `{field}`"))?;
     }
     let mut names = ["metadata.name", "metadata.namespace"].into_iter().filter_map(text);
     if let Some(name) = names.find(|it| it.is_empty() || it.contains(['/', '?', '#', '%', ' '])) {
         return Err(format!("`{name}` is not a valid Kubernetes object name"));
     }
-    if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(story.cluster_name()) {
-        story.require_cluster()?;
-        track_size(story, &manifest["spec"]);
+    if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(state.cluster_name()) {
+        state.require_cluster()?;
+        track_size(state, &manifest["spec"]);
     }
     Ok(())
 }
@@ -128,7 +121,7 @@ fn check_manifest(story: &mut ScenarioState, deed: &UserAction) -> Result<(), St
 /// Defaults for advice actions, which require an unscripted scenario: following advice can lose data at any time, and
 /// only the oracles can check that.
 const DEFAULT_ADVICE_ACTION: ActionDefinition =
-    ActionDefinition { tell: |story, _| story.require_unscripted(), ..DEFAULT_ACTION };
+    ActionDefinition { tell: |state, _| state.require_unscripted(), ..DEFAULT_ACTION };
 
 pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",

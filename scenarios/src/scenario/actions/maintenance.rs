@@ -4,6 +4,7 @@ use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION
 use serde_json::json;
 
 use super::{ActionDefinition, DEFAULT_ACTION};
+use crate::scenario::state::ensure;
 
 pub(super) static ACTIONS: &[&ActionDefinition] =
     &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
@@ -11,9 +12,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] =
 pub static PAUSE: ActionDefinition = ActionDefinition {
     words: "pause the cluster",
     meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.paused = true;
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.paused = true;
         Ok(())
     },
     act: |user, cluster, _| {
@@ -25,12 +26,10 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
 pub static RESUME: ActionDefinition = ActionDefinition {
     words: "end the pause",
     meaning: "the user resumes reconciliation",
-    tell: |story, _| {
-        story.require_cluster()?;
-        let was_paused = std::mem::replace(&mut story.paused, false);
-        was_paused.then_some(()).ok_or_else(|| {
-            "the cluster is not paused at this point: add `pause the cluster` first".to_owned()
-        })
+    tell: |state, _| {
+        state.require_cluster()?;
+        let was_paused = std::mem::replace(&mut state.paused, false);
+        ensure(was_paused, "the cluster is not paused at this point: add `pause the cluster` first")
     },
     act: |user, cluster, _| Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, None)),
     ..DEFAULT_ACTION

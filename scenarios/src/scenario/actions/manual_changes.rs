@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
 use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
+use crate::scenario::state::ensure;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &FORCE_APPLY_ORIGINAL,
@@ -78,9 +79,9 @@ pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
     words: "apply the first manifest by force",
     meaning: "GitOps or `kubectl apply --force` reapplies the original manifest, and recreates the \
          object if the update is rejected",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.reset_spec();
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.reset_spec();
         Ok(())
     },
     data: DataEffect::Moves,
@@ -100,7 +101,7 @@ pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
     words: "copy the EtcdBackups back without their status",
     meaning: "the EtcdBackups are recreated without status, as after a namespace restore or a copy \
          with `kubectl get -o yaml`",
-    tell: |story, _| story.require_backup(),
+    tell: |state, _| state.require_backup(),
     act: |user, _, _| Box::pin(user.recreate_backup_objects()),
     ..DEFAULT_ACTION
 };
@@ -108,12 +109,10 @@ pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
 pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
     words: "allow no more pods than the cluster has members",
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
-    tell: |story, _| {
-        story.require_cluster()?;
-        if story.fits {
-            return Err("a pod quota already exists at this point".to_owned());
-        }
-        story.fits = true;
+    tell: |state, _| {
+        state.require_cluster()?;
+        ensure(!state.fits, "a pod quota already exists at this point")?;
+        state.fits = true;
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.create_pod_quota(&cluster.name)),
@@ -123,12 +122,10 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
 pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
     words: "allow more pods again",
     meaning: "the administrator removes the pod quota",
-    tell: |story, _| {
-        if !story.fits {
-            let first = SET_POD_QUOTA.words;
-            return Err(format!("there is no pod quota at this point: add `{first}` first"));
-        }
-        story.fits = false;
+    tell: |state, _| {
+        let first = SET_POD_QUOTA.words;
+        ensure(state.fits, &format!("there is no pod quota at this point: add `{first}` first"))?;
+        state.fits = false;
         Ok(())
     },
     act: |user, _, _| Box::pin(user.delete_pod_quota()),
@@ -146,9 +143,9 @@ pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
 pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
     words: "delete all volume claims",
     meaning: "the user deletes the PVCs of running pods; each PVC is removed once its pod is deleted",
-    tell: |story, _| {
-        story.require_cluster()?;
-        story.claims_go = true;
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.claims_go = true;
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.delete_claims(&cluster.name)),

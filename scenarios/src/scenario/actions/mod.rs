@@ -48,7 +48,6 @@ pub struct ActionDefinition {
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     /// The action's effect on the cluster's data.
     pub data: DataEffect,
-    /// Performs the action.
     pub act: for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
 }
 
@@ -73,12 +72,11 @@ const DEFAULT_ACTION: ActionDefinition = ActionDefinition {
     words: "",
     also: None,
     meaning: "",
-    tell: |story, _| story.require_cluster().map(drop),
+    tell: |state, _| state.require_cluster().map(drop),
     data: DataEffect::Stays,
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
 
-/// Returns the definitions of all user actions.
 pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
     let all = [
         cluster::ACTIONS,
@@ -140,13 +138,11 @@ impl UserAction {
         self.find_argument(|it| if let Value::Version(it) = it { Some(*it) } else { None })
     }
 
-    /// Returns the annotation key argument.
     pub(crate) fn annotation_key(&self) -> &str {
         self.find_argument(|it| if let Value::Text(it) = it { Some(it.as_str()) } else { None })
             .unwrap_or("")
     }
 
-    /// Returns the annotation value argument.
     pub(crate) fn annotation_value(&self) -> &str {
         self.find_argument(|it| if let Value::Quoted(it) = it { Some(it.as_str()) } else { None })
             .unwrap_or("")

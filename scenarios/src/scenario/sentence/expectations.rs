@@ -12,8 +12,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "the cluster has this many healthy voters, all agree on the membership, and the status \
          matches",
         |values| {
-            let (count, within) = count_and_duration(values)?;
-            Some(Expectation::Members { count, within })
+            count_and_span(values).map(|(count, within)| Expectation::Members { count, within })
         },
     ),
     sentence_with_slots(
@@ -28,16 +27,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect <size> members|member for <duration>",
         "the cluster keeps this many healthy voters, unchanged for the whole duration",
         |values| {
-            let (count, lasting) = count_and_duration(values)?;
-            Some(Expectation::Stays { count, lasting })
+            count_and_span(values).map(|(count, lasting)| Expectation::Stays { count, lasting })
         },
     ),
     sentence_with_slots(
         "expect the second cluster at size <size> within <duration>",
         "the second cluster has this many healthy voters, and its status matches",
         |values| {
-            let (count, within) = count_and_duration(values)?;
-            Some(Expectation::Beside { count, within })
+            count_and_span(values).map(|(count, within)| Expectation::Beside { count, within })
         },
     ),
     sentence_with_slots(
@@ -72,8 +69,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect the EtcdBackup names <title> within <duration>",
         "the message of the most recently requested EtcdBackup contains this text",
         |values| {
-            let (text, within) = text_and_duration(values)?;
-            Some(Expectation::BackupNames { text, within })
+            text_and_span(values).map(|(text, within)| Expectation::BackupNames { text, within })
         },
     ),
     sentence_with_slots(
@@ -106,7 +102,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     sentence_with_slots(
         "expect the status names <title> within <duration>",
         "the reason or message of a status condition contains this text",
-        parse_status_text,
+        |values| {
+            text_and_span(values).map(|(text, within)| Expectation::StatusNames { text, within })
+        },
     ),
     sentence_with_slots(
         "expect no write stalled longer than <duration>",
@@ -196,33 +194,19 @@ fn parse_oracle(oracle: Oracle, values: &[Value]) -> Option<Expectation> {
     single_duration(values).map(|within| Expectation::Oracle { oracle, within })
 }
 
-fn count_and_duration(values: &[Value]) -> Option<(u32, chaos::Span)> {
-    match values {
-        [Number(count), Span(span)] => Some((*count, *span)),
-        _ => None,
-    }
+fn count_and_span(values: &[Value]) -> Option<(u32, chaos::Span)> {
+    if let [Number(count), Span(span)] = values { Some((*count, *span)) } else { None }
 }
 
 fn parse_condition(values: &[Value]) -> Option<Expectation> {
-    let [Condition(kind), Truth(holds), Span(within)] = values else {
-        return None;
-    };
-    let (kind, holds, within) = (*kind, *holds, *within);
-    Some(Expectation::Condition { kind, holds, within })
+    let [Condition(kind), Truth(holds), Span(within)] = values else { return None };
+    Some(Expectation::Condition { kind: *kind, holds: *holds, within: *within })
 }
 
 fn parse_tenant_access(values: &[Value], admitted: bool) -> Option<Expectation> {
     single_duration(values).map(|within| Expectation::Tenant { admitted, within })
 }
 
-fn parse_status_text(values: &[Value]) -> Option<Expectation> {
-    let (text, within) = text_and_duration(values)?;
-    Some(Expectation::StatusNames { text, within })
-}
-
-fn text_and_duration(values: &[Value]) -> Option<(String, chaos::Span)> {
-    match values {
-        [Text(text), Span(within)] => Some((text.clone(), *within)),
-        _ => None,
-    }
+fn text_and_span(values: &[Value]) -> Option<(String, chaos::Span)> {
+    if let [Text(text), Span(span)] = values { Some((text.clone(), *span)) } else { None }
 }

@@ -30,12 +30,8 @@ pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
 }
 
 fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
-    Sentence {
-        form: Cow::Borrowed(row.words),
-        places: &[FileSection::Step],
-        meaning: row.cause,
-        make: StatementBuilder::Fault(Fault::from_definition(row)),
-    }
+    let make = StatementBuilder::Fault(Fault::from_definition(row));
+    Sentence::new(row.words, &[FileSection::Step], row.cause, make)
 }
 
 /// Builds a statement that injects `kind` immediately, with its slots filled from `values`.
@@ -47,10 +43,8 @@ pub(super) fn conditional_fault_statement(
     situation: TriggerSituation,
     values: &[Value],
 ) -> Option<Statement> {
-    match values {
-        [Value::Fault(fault)] => Some(fault_statement(FaultTrigger::When(situation), *fault)),
-        _ => None,
-    }
+    let [Value::Fault(fault)] = values else { return None };
+    Some(fault_statement(FaultTrigger::When(situation), *fault))
 }
 
 fn fault_statement(trigger: FaultTrigger, fault: Fault) -> Statement {

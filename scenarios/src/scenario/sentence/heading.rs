@@ -7,10 +7,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
 use crate::scenario::{
     Cluster, Setting, Traffic, VolumeRetention, kubernetes_setup,
-    slot::{
-        Value,
-        Value::{Number, Seed, Text, Version},
-    },
+    slot::Value::{self, Number, Seed, Text, Version},
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
@@ -146,38 +143,21 @@ const fn sentence_with_slots(
 }
 
 fn parse_cluster(values: &[Value], volumes: VolumeRetention) -> Option<Statement> {
-    let [Text(name), Number(size), Version(version)] = values else {
-        return None;
-    };
-    let cluster = Cluster {
-        name: name.clone(),
-        size: *size,
-        version: *version,
-        volumes,
-        tls: false,
-        quota_follows: false,
-    };
+    let [Text(name), Number(size), Version(version)] = values else { return None };
+    let (name, size, version) = (name.clone(), *size, *version);
+    let cluster = Cluster { name, size, version, volumes, tls: false, quota_follows: false };
     Some(Statement::Cluster(cluster))
 }
 
 fn single_number(values: &[Value]) -> Option<u32> {
-    match values {
-        [Number(number)] => Some(*number),
-        _ => None,
-    }
+    if let [Number(number)] = values { Some(*number) } else { None }
 }
 
 fn single_text(values: &[Value]) -> Option<String> {
-    match values {
-        [Text(text)] => Some(text.clone()),
-        _ => None,
-    }
+    if let [Text(text)] = values { Some(text.clone()) } else { None }
 }
 
 fn parse_traffic(values: &[Value]) -> Option<Statement> {
-    let [Number(puts), Number(reads), Number(keys)] = values else {
-        return None;
-    };
-    let traffic = Traffic { puts: *puts, reads: *reads, keys: *keys };
-    Some(Statement::Traffic(traffic))
+    let [Number(puts), Number(reads), Number(keys)] = values else { return None };
+    Some(Statement::Traffic(Traffic { puts: *puts, reads: *reads, keys: *keys }))
 }

@@ -19,9 +19,10 @@ use super::{
 pub use crate::compat::scenario_sentence::*;
 
 /// A section of a scenario file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FileSection {
     /// Before the first step.
+    #[default]
     Heading,
     Step,
     End,
@@ -49,7 +50,6 @@ pub enum Statement {
     Mesh,
     /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
-    /// A setting of the infrastructure.
     Environment(Setting),
     /// Actions may overlap in any way, and the oracles check the result.
     Unscripted,
@@ -68,22 +68,17 @@ pub struct Sentence {
     pub places: &'static [FileSection],
     /// One-line description for the help output.
     pub meaning: &'static str,
-    /// Builds the statement from the slot values.
     pub(super) make: StatementBuilder,
 }
 
-/// The way a matched sentence is converted to a [`Statement`].
+/// How the slot values of a matched sentence become a [`Statement`].
 #[derive(Clone)]
 pub(super) enum StatementBuilder {
     /// A fixed statement that takes no values.
     Always(Statement),
-    /// Builds a statement from the slot values.
     Statement(fn(&[Value]) -> Option<Statement>),
-    /// Builds an action from the slot values.
     Action(fn(&[Value]) -> Option<Action>),
-    /// Builds a user action from this definition and the slot values.
-    Deed(&'static actions::ActionDefinition),
-    /// Builds an expectation from the slot values.
+    User(&'static actions::ActionDefinition),
     Expectation(fn(&[Value]) -> Option<Expectation>),
     /// Builds a fault by filling this template with the slot values.
     Fault(Fault),
@@ -112,7 +107,7 @@ impl Sentence {
             StatementBuilder::Always(statement) => Some(statement.clone()),
             StatementBuilder::Statement(make) => make(values),
             StatementBuilder::Action(make) => make(values).map(Statement::Do),
-            StatementBuilder::Deed(row) => {
+            StatementBuilder::User(row) => {
                 Some(Statement::Do(Action::User(row.to_user_action(values))))
             }
             StatementBuilder::Expectation(make) => make(values).map(Statement::Expect),
@@ -162,10 +157,7 @@ pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
 
 /// Returns the duration if it is the only value.
 fn single_duration(values: &[Value]) -> Option<Span> {
-    match values {
-        [Value::Span(span)] => Some(*span),
-        _ => None,
-    }
+    if let [Value::Span(span)] = values { Some(*span) } else { None }
 }
 
 /// Formats a sentence pattern for help output, such as `expect SIZE members within DURATION`.
@@ -194,10 +186,8 @@ mod tests {
 
     #[test]
     fn a_colon_is_followed_by_a_space_except_in_a_taint() {
-        assert_eq!(
-            format_pattern("cluster <name> : size <size> , a|b"),
-            "cluster NAME: size SIZE, a"
-        );
+        let cluster = format_pattern("cluster <name> : size <size> , a|b");
+        assert_eq!(cluster, "cluster NAME: size SIZE, a");
         assert_eq!(format_pattern("the taint a=b : NoSchedule"), "the taint a=b:NoSchedule");
     }
 }

@@ -1,7 +1,7 @@
 //! Sentences for the actions in a step: one per definition in [`actions`](crate::scenario::actions), plus steps, waits
 //! and fault scheduling.
 
-use std::{borrow::Cow, sync::LazyLock};
+use std::sync::LazyLock;
 
 use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 
@@ -74,25 +74,15 @@ fn user_action_sentence(row: &'static actions::ActionDefinition, form: &'static 
     } else {
         &[FileSection::Step]
     };
-    Sentence {
-        form: Cow::Borrowed(form),
-        places,
-        meaning: row.meaning,
-        make: StatementBuilder::Deed(row),
-    }
+    Sentence::new(form, places, row.meaning, StatementBuilder::User(row))
 }
 
 fn parse_step(values: &[Value]) -> Option<Statement> {
-    match values {
-        [Text(title)] => Some(Statement::Step(title.clone())),
-        _ => None,
-    }
+    if let [Text(title)] = values { Some(Statement::Step(title.clone())) } else { None }
 }
 
 fn parse_delayed_fault(values: &[Value]) -> Option<Action> {
-    let [Value::Span(span), Value::Fault(fault)] = values else {
-        return None;
-    };
+    let [Value::Span(span), Value::Fault(fault)] = values else { return None };
     let (trigger, fault) = (FaultTrigger::In(*span), *fault);
     Some(Action::Strike(ScheduledFault { trigger, fault }))
 }
@@ -105,8 +95,6 @@ fn parse_repeated_fault(values: &[Value]) -> Option<Action> {
         }
         _ => return None,
     };
-    Some(Action::Strike(ScheduledFault {
-        trigger: FaultTrigger::Every(*span, times),
-        fault: *fault,
-    }))
+    let trigger = FaultTrigger::Every(*span, times);
+    Some(Action::Strike(ScheduledFault { trigger, fault: *fault }))
 }
