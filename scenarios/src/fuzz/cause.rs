@@ -38,39 +38,29 @@ pub struct Cause {
 
 impl Cause {
     /// Derives the cause of a failed run. This is the only place that decides whether two failures are the same bug.
-    pub(super) fn from_outcome(outcome: &RunOutcome, clues: &FailureContext) -> Self {
+    pub(super) fn from_outcome(outcome: &RunOutcome, context: &FailureContext) -> Self {
         let verdict = outcome.verdict.to_string();
         if let Some(violation) = outcome.violations.first() {
-            let what = match INVARIANTS_GROUPED_BY_EVIDENCE.contains(&violation.invariant) {
-                true => {
-                    format!("{}: {}", violation.invariant, normalize_message(&violation.evidence))
-                }
-                false => violation.invariant.to_owned(),
-            };
-            let offending = clues.offending_call(violation);
+            let mut what = violation.invariant.to_owned();
+            if INVARIANTS_GROUPED_BY_EVIDENCE.contains(&violation.invariant) {
+                what = format!("{what}: {}", normalize_message(&violation.evidence));
+            }
+            let offending = context.offending_call(violation);
             let rule = offending.and_then(|call| call.rule.clone());
             return Self { verdict, what, rule, call: offending.map(|call| call.kind.clone()) };
         }
-        // A stuck planner fails whichever expectation comes next, so grouping by symptom would report one bug several
-        // times.
-        match clues.stuck_step().filter(|_| outcome.verdict == Verdict::Liveness) {
-            Some((step, rule)) => {
-                Self { verdict, what: format!("the planner is stuck at {step}"), rule, call: None }
-            }
-            None => {
-                Self::from_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
-            }
+        // A stuck planner fails whichever expectation comes next, so its symptoms would count as several bugs.
+        let stuck = context.stuck_step().filter(|_| outcome.verdict == Verdict::Liveness);
+        if let Some((step, rule)) = stuck {
+            let what = format!("the planner is stuck at {step}");
+            return Self { verdict, what, rule, call: None };
         }
+        Self::from_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
     }
 
     /// Builds a cause from a failure message alone, for runs without recorded events.
     pub(crate) fn from_message(verdict: Verdict, message: &str) -> Self {
-        Self {
-            verdict: verdict.to_string(),
-            what: normalize_message(message),
-            rule: None,
-            call: None,
-        }
+        Self { verdict: verdict.to_string(), what: normalize_message(message), ..Self::default() }
     }
 }
 
@@ -183,36 +173,34 @@ mod tests {
 
     /// Builds a `FailureContext` from `(second, plan, destructive call)` observations.
     fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> FailureContext {
-        let mut clues = FailureContext::for_cluster("demo");
+        let mut context = FailureContext::for_cluster("demo");
         for (second, plan, call) in observations {
-            clues.record(&RunEvent::Looked(Box::new(ClusterSnapshot {
+            context.record(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(*second),
                 plans: LoggedPlans { previous: None, new: vec![plan.clone()] },
                 destructive_calls: call.iter().map(ToString::to_string).collect(),
                 ..ClusterSnapshot::default()
             })));
         }
-        clues
+        context
     }
 
     fn outcome(verdict: Verdict, reason: &str) -> RunOutcome {
         RunOutcome { verdict, ..RunResult::crashed(reason.to_owned(), Duration::ZERO).outcome }
     }
 
-    fn violation_cause(invariant: &'static str, evidence: &str, clues: &FailureContext) -> Cause {
+    fn violation_cause(invariant: &'static str, evidence: &str, context: &FailureContext) -> Cause {
         let at = Duration::from_secs(9);
         let violations = vec![Violation { invariant, at, evidence: evidence.to_owned() }];
-        Cause::from_outcome(&RunOutcome { violations, ..outcome(Verdict::Safety, evidence) }, clues)
+        let outcome = RunOutcome { violations, ..outcome(Verdict::Safety, evidence) };
+        Cause::from_outcome(&outcome, context)
     }
 
     #[test]
     fn a_violation_is_split_by_the_rule_that_made_the_offending_call() {
         let cause = |plan, call| {
-            violation_cause(
-                "copies",
-                &format!("{call} left 2"),
-                &context_from(&[(9, plan, Some(call))]),
-            )
+            let context = context_from(&[(9, plan, Some(call))]);
+            violation_cause("copies", &format!("{call} left 2"), &context)
         };
         let restart = |rule| LoggedPlan::with_action(rule, "RestartPod");
         let first = cause(restart("a"), "DELETE pods demo-1");
@@ -225,15 +213,10 @@ mod tests {
 
     #[test]
     fn a_call_that_the_evidence_does_not_name_is_not_part_of_the_cause() {
-        let clues = context_from(&[(
-            9,
-            LoggedPlan::with_action("a", "RestartPod"),
-            Some("DELETE pods demo-1"),
-        )]);
-        assert_eq!(
-            violation_cause("no lost write", "key 7 is gone", &clues).to_string(),
-            "no lost write"
-        );
+        let plan = LoggedPlan::with_action("a", "RestartPod");
+        let context = context_from(&[(9, plan, Some("DELETE pods demo-1"))]);
+        let cause = violation_cause("no lost write", "key 7 is gone", &context);
+        assert_eq!(cause.to_string(), "no lost write");
     }
 
     #[test]

@@ -69,16 +69,11 @@ impl Coverage {
 
     /// Returns the coverage of planner rules, actions and waiting reasons, in this order.
     pub(crate) fn sections(&self) -> [CoverageSection<'_>; 3] {
-        let rules: Vec<_> = rule_names().collect();
+        let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
             build_section("planner rules", &rules, &self.rules, &[]),
             build_section("actions", Action::NAMES, &self.actions, &[]),
-            build_section(
-                "waiting reasons",
-                Waiting::NAMES,
-                &self.waiting_reasons,
-                EXEMPT_WAITING_REASONS,
-            ),
+            build_section("waiting reasons", Waiting::NAMES, waiting, EXEMPT_WAITING_REASONS),
         ]
     }
 

@@ -44,21 +44,17 @@ pub fn scenario_path(folder: &Path, seed: u64) -> PathBuf {
 pub fn reproduce_command(file: &Path, seed: u64, planted: Option<&'static PlantedBug>) -> String {
     let (file, seed) = (file.to_string_lossy(), seed.to_string());
     let mut words = vec!["scenarios", "run", &file, "--seed", &seed];
-    words.extend(planted.iter().flat_map(|plant| ["--planted", plant.name]));
-    let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
-    reproduce::join(&words)
+    words.extend(planted.iter().flat_map(|bug| ["--planted", bug.name]));
+    reproduce::join(&words.into_iter().map(str::to_owned).collect::<Vec<_>>())
 }
 
-/// Returns the number of fault instructions in a scenario.
 #[must_use]
 pub fn fault_count(scenario: &Scenario) -> usize {
-    let told = scenario.steps.iter().flat_map(|it| &it.instructions);
-    told.filter(|it| matches!(it, Instruction::Do(Action::Strike(_)))).count()
+    scenario.instructions().filter(|it| matches!(it, Instruction::Do(Action::Strike(_)))).count()
 }
 
-/// The number of instructions in a scenario.
 pub(crate) fn instruction_count(scenario: &Scenario) -> usize {
-    scenario.steps.iter().map(|step| step.instructions.len()).sum()
+    scenario.instructions().count()
 }
 
 /// Returns a copy of `scenario` for saving, with a header comment that describes the failure and with the seed and
@@ -78,7 +74,7 @@ pub fn with_failure_header(
     ];
     let run_as = ScenarioOptions {
         seed: Some(failed.seed),
-        planted: planted.map(|plant| plant.name.to_owned()),
+        planted: planted.map(|bug| bug.name.to_owned()),
         known: None,
     };
     Scenario { story, run_as, ..scenario.clone() }

@@ -19,15 +19,14 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
     if scenario.unscripted {
         return super::unscripted::check(scenario);
     }
-    let mut told = scenario.steps.iter().flat_map(|step| &step.instructions);
-    let is_approved = told.clone().any(|it| *it == APPROVE_RECOVERY.once());
+    let is_approved = scenario.instructions().any(|it| *it == APPROVE_RECOVERY.once());
     let mut state = FairnessChecker {
-        story: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
-        wrong: false,
+        state: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
+        may_be_faulty: false,
         lost: 0,
         may_lose_quorum: scenario.traffic.is_none() && is_approved,
     };
-    told.try_for_each(|instruction| state.check_instruction(instruction))
+    scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
 /// Whether shrinking `larger` to `smaller` kept the actions that lead to each expected status message or condition.
@@ -41,7 +40,7 @@ pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> 
 
 fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
     let (mut size, mut done, mut causes) = (scenario.cluster.size, Vec::new(), Vec::new());
-    for instruction in scenario.steps.iter().flat_map(|step| &step.instructions) {
+    for instruction in scenario.instructions() {
         match instruction {
             Instruction::Do(action) => done.push(action),
             Instruction::Expect(Expectation::Members { count, .. }) => {
@@ -68,9 +67,9 @@ fn depends_on_prior_actions(expectation: &Expectation) -> bool {
 }
 
 struct FairnessChecker {
-    story: ScenarioState,
+    state: ScenarioState,
     /// Whether a fault may still be active or pending.
-    wrong: bool,
+    may_be_faulty: bool,
     /// The number of members that lost their data since the cluster was last healthy.
     lost: u32,
     /// Whether a majority may lose its data: there is no client traffic, and the user approves a quorum recovery.
@@ -80,27 +79,27 @@ struct FairnessChecker {
 impl FairnessChecker {
     fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
-            Instruction::Do(Action::Strike(strike)) => {
-                let is_many = strike.fault.target().is_some_and(FaultTarget::is_group)
-                    || matches!(strike.trigger, FaultTrigger::Every(..));
-                if strike.fault.definition().destroys_data {
+            Instruction::Do(Action::Strike(scheduled)) => {
+                let is_many = scheduled.fault.target().is_some_and(FaultTarget::is_group)
+                    || matches!(scheduled.trigger, FaultTrigger::Every(..));
+                if scheduled.fault.definition().destroys_data {
                     self.lost = self.lost.saturating_add(if is_many { 2 } else { 1 });
                 }
-                if self.story.claims_go {
+                if self.state.claims_go {
                     self.lost = u32::MAX; // Any pod termination may destroy the last copy.
                 }
-                let announced = strike.trigger != FaultTrigger::Now;
-                let lasts =
-                    strike.fault.duration().is_some() || strike.fault.trigger_call().is_some();
-                self.wrong |= announced || lasts;
+                let announced = scheduled.trigger != FaultTrigger::Now;
+                let lasts = scheduled.fault.duration().is_some()
+                    || scheduled.fault.trigger_call().is_some();
+                self.may_be_faulty |= announced || lasts;
             }
-            Instruction::Do(Action::Heal) => self.wrong = false,
+            Instruction::Do(Action::Heal) => self.may_be_faulty = false,
             Instruction::Do(_) => {}
             Instruction::Expect(expectation) => self.check_expectation(expectation)?,
         }
         // The parser rejects invalid instructions, so the error can be ignored here.
-        let _ = self.story.apply_instruction(instruction);
-        let is_too_much = self.lost > 1 || (self.lost == 1 && self.story.least < 3);
+        let _ = self.state.apply_instruction(instruction);
+        let is_too_much = self.lost > 1 || (self.lost == 1 && self.state.least < 3);
         if is_too_much && !self.may_lose_quorum {
             return Err("more data is lost than a correct operator can recover");
         }
@@ -108,36 +107,37 @@ impl FairnessChecker {
     }
 
     fn check_expectation(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
-        if self.story.is_admission_blocked() {
+        if self.state.is_admission_blocked() {
             return Err("an expectation is checked while Kubernetes rejects new pods or PVCs");
         }
         let late =
             "an expectation is checked while faults may be active; put `heal everything` before it";
         match expectation {
-            Expectation::Members { .. } if self.wrong => Err(late),
+            Expectation::Members { .. } if self.may_be_faulty => Err(late),
             Expectation::Members { .. } => {
                 self.lost = 0;
                 Ok(())
             }
-            Expectation::Beside { .. } if self.wrong => Err(late),
-            Expectation::Stays { .. } if self.wrong || self.lost > 0 => Err(late),
-            Expectation::Stays { .. } if self.story.awaits_signer => {
+            Expectation::Stays { .. } if self.may_be_faulty || self.lost > 0 => Err(late),
+            Expectation::Stays { .. } if self.state.awaits_signer => {
                 Err("the cluster is expected to stay unchanged while members restart for a new \
                      certificate")
             }
-            Expectation::NothingLeft { .. } | Expectation::OnlyVolumesLeft { .. } if self.wrong => {
+            Expectation::WritesReadable | Expectation::SameData
+                if self.may_be_faulty || self.lost > 0 =>
+            {
                 Err(late)
             }
-            Expectation::WritesReadable | Expectation::SameData if self.wrong || self.lost > 0 => {
-                Err(late)
-            }
-            Expectation::BackedUp { .. }
+            Expectation::Beside { .. }
+            | Expectation::NothingLeft { .. }
+            | Expectation::OnlyVolumesLeft { .. }
+            | Expectation::BackedUp { .. }
             | Expectation::Restored { .. }
             | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable
             | Expectation::BackupReadable
-                if self.wrong =>
+                if self.may_be_faulty =>
             {
                 Err(late)
             }
@@ -153,7 +153,7 @@ mod tests {
 
     fn check_lines(lines: &str) -> Result<(), &'static str> {
         let text = format!("cluster demo: size 3, version 3.5.21\nstep \"a\"\n{lines}");
-        check(&parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}")))
+        check(&parse(&text).unwrap_or_else(|errors| panic!("{errors:?}")))
     }
 
     #[test]

@@ -74,8 +74,8 @@ impl<'a> FaultLog<'a> {
             RunEvent::Ended(step) => {
                 self.now = step.began + step.took;
                 if step.failed.is_none() {
-                    let begun = self.steps_began.len();
-                    let lines = self.lines.partition_point(|(step, _)| *step < begun);
+                    let started = self.steps_began.len();
+                    let lines = self.lines.partition_point(|(step, _)| *step < started);
                     self.executed_by.resize(lines, self.now);
                 }
             }
@@ -96,10 +96,10 @@ impl<'a> FaultLog<'a> {
 
     /// Marks all instructions up to the given user action as executed by time `at`.
     fn advance_to_action(&mut self, action: &str, at: Duration) {
-        let (done, begun) = (self.executed_by.len(), self.steps_began.len());
-        let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < begun);
+        let (done, started) = (self.executed_by.len(), self.steps_began.len());
+        let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
         let found = ahead.position(|(_, line)| {
-            matches!(line, Instruction::Do(Action::User(deed)) if deed.to_string() == action)
+            matches!(line, Instruction::Do(Action::User(it)) if it.to_string() == action)
         });
         if let Some(offset) = found {
             self.executed_by.resize(done + offset + 1, at);
@@ -109,10 +109,10 @@ impl<'a> FaultLog<'a> {
     /// Counts the injected and missed faults of a finished run. `situations` includes the calls at which the operator
     /// was killed.
     pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
-        let (mut landings, mut deaths) = (FaultCounts::default(), situations.clone());
+        let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
-            if self.take_injection(scheduled, step) && take_operator_kill(scheduled, &mut deaths) {
+            if self.take_injection(scheduled, step) && take_operator_kill(scheduled, &mut kills) {
                 landings.landed += 1;
             } else if self.was_due(scheduled, index) {
                 landings.missed += 1;
@@ -147,16 +147,16 @@ impl<'a> FaultLog<'a> {
     }
 }
 
-/// For a fault that kills the operator at a call, consumes one matching entry of `deaths` and returns whether there was
+/// For a fault that kills the operator at a call, consumes one matching entry of `kills` and returns whether there was
 /// one. Returns true for all other faults.
-fn take_operator_kill(scheduled: &ScheduledFault, deaths: &mut BTreeMap<String, u64>) -> bool {
+fn take_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let Some(situation) =
         fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call))
     else {
         return true;
     };
-    deaths.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
+    kills.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
 }
 
 #[cfg(test)]

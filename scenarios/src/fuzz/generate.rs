@@ -16,8 +16,10 @@ use simulator::{
 };
 
 use super::{
-    generator::ScenarioGenerator, side_activity, side_activity::SideActivity,
-    swarm::FaultGenerator, theme::Theme,
+    generator::ScenarioGenerator,
+    side_activity::{self, SideActivity},
+    swarm::FaultGenerator,
+    theme::Theme,
 };
 pub use crate::compat::fuzz_generate::*;
 use crate::scenario::{
@@ -65,42 +67,42 @@ const ETCD_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 #[must_use]
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let (theme, seed) = (Theme::for_seed(seed), Seed(seed).derive("fuzz"));
-    let comes = |what, odds| seed.stream(what).random_bool(odds);
+    let happens = |what, odds| seed.stream(what).random_bool(odds);
     let surroundings = draw_kubernetes_setup(seed, theme.restores);
-    let fills = comes("data", LARGE_DATABASE_PROBABILITY) && theme.may_be_filled;
+    let fills = happens("data", LARGE_DATABASE_PROBABILITY) && theme.may_be_filled;
     let cluster = draw_cluster(seed, theme, fills);
-    let mut story =
+    let mut generator =
         ScenarioGenerator::new(seed.stream("story"), FaultGenerator::new(seed, kinds), &cluster);
     if !theme.may_upgrade {
-        story = story.with_upgrades_to(Vec::new());
+        generator = generator.with_upgrades_to(Vec::new());
     }
-    (story.volumes, story.fewest) = (surroundings.places.volumes, theme.fewest_members);
-    (story.fills, story.loses_quorum) = (fills, theme.loses_quorum);
+    (generator.volumes, generator.fewest) = (surroundings.places.volumes, theme.fewest_members);
+    (generator.fills, generator.loses_quorum) = (fills, theme.loses_quorum);
     let is_plain = cluster.volumes == VolumeRetention::Deleted && !theme.loses_quorum;
-    story.goes_back = comes("back", IN_PLACE_RESTORE_PROBABILITY) && is_plain;
-    let mut steps = generate_steps(&mut story, theme, &mut seed.stream("people"));
-    if comes("beside", SECOND_CLUSTER_PROBABILITY) {
+    generator.goes_back = happens("back", IN_PLACE_RESTORE_PROBABILITY) && is_plain;
+    let mut steps = generate_steps(&mut generator, theme, &mut seed.stream("people"));
+    if happens("beside", SECOND_CLUSTER_PROBABILITY) {
         side_activity::add_second_cluster(&mut steps, &mut seed.stream("its size"));
     }
     let is_about = |aside| theme.aside == Some(aside);
     if is_about(SideActivity::SwitchOfTls)
-        || comes("another mode", TLS_SWITCH_PROBABILITY) && theme.may_switch_tls
+        || happens("another mode", TLS_SWITCH_PROBABILITY) && theme.may_switch_tls
     {
         side_activity::switch_tls(&mut steps, cluster.tls, &mut seed.stream("which mode"));
     }
     if is_about(SideActivity::Tenant) {
         side_activity::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
     }
-    if comes("rules", RESOURCE_LIMIT_PROBABILITY) {
+    if happens("rules", RESOURCE_LIMIT_PROBABILITY) {
         side_activity::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
     }
     let drills = is_about(SideActivity::Drills)
-        || comes("schedule", SCHEDULED_BACKUP_PROBABILITY) && is_plain;
+        || happens("schedule", SCHEDULED_BACKUP_PROBABILITY) && is_plain;
     if drills {
         side_activity::schedule_drills(&mut steps, &mut seed.stream("its time"));
     }
     side_activity::maybe_add_maintenance_request(&mut steps, &mut seed.stream("upkeep"));
-    let is_busy = comes("clients", HEAVY_TRAFFIC_PROBABILITY) && !drills && !theme.waits_long;
+    let is_busy = happens("clients", HEAVY_TRAFFIC_PROBABILITY) && !drills && !theme.waits_long;
     let (puts, reads) = if is_busy { (4, 4) } else { (2, 1) };
     Scenario {
         story: vec![],
@@ -132,23 +134,23 @@ fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
 /// Generates the steps: the theme's opening, one to three changes under faults, then the theme's own steps. A theme
 /// with its own steps gets at most two changes.
 fn generate_steps(
-    story: &mut ScenarioGenerator,
+    generator: &mut ScenarioGenerator,
     theme: &Theme,
-    people: &mut SmallRng,
+    random: &mut SmallRng,
 ) -> Vec<Step> {
-    let mut steps = (theme.begin)(story);
-    let changes = people.random_range(1..=if theme.aside.is_some() { 3 } else { 2 });
-    steps.extend((1..=changes).map(|number| story.random_change_step(number)));
-    if story.desired_size() > 0 && people.random_bool(USER_ERROR_PROBABILITY) {
-        steps.push(story.user_error_step(people.random_bool(0.3)));
+    let mut steps = (theme.begin)(generator);
+    let changes = random.random_range(1..=if theme.aside.is_some() { 3 } else { 2 });
+    steps.extend((1..=changes).map(|number| generator.random_change_step(number)));
+    if generator.desired_size() > 0 && random.random_bool(USER_ERROR_PROBABILITY) {
+        steps.push(generator.user_error_step(random.random_bool(0.3)));
     }
-    steps.extend((theme.middle)(story));
+    steps.extend((theme.middle)(generator));
     // Once a restore target is recorded, restored data is compared with that target, so a restore from a backup would
     // fail.
-    if story.can_restore_in_place() && !story.has_restore_target() {
-        steps.push(story.in_place_restore_step());
+    if generator.can_restore_in_place() && !generator.has_restore_target() {
+        steps.push(generator.in_place_restore_step());
     }
-    steps.extend((theme.end)(story));
+    steps.extend((theme.end)(generator));
     // A random step can duplicate a theme's step, and step titles must be unique.
     for later in 1..steps.len() {
         if steps[..later].iter().any(|it| it.title == steps[later].title) {
@@ -223,12 +225,12 @@ mod tests {
             "restarts wait",
             "somebody errs",
         ];
-        for (row, sign) in signs.into_iter().enumerate() {
-            let seeds = (1..=THEME_COUNT as u64 * 30).filter(|seed| theme_index(*seed) == row);
+        for (index, sign) in signs.into_iter().enumerate() {
+            let seeds = (1..=THEME_COUNT as u64 * 30).filter(|seed| theme_index(*seed) == index);
             let made = seeds.map(|seed| scenario(seed, &Fault::kinds()).to_string());
-            let told = made.filter(|story| sign.split('|').any(|it| story.contains(it))).count();
+            let count = made.filter(|text| sign.split('|').any(|it| text.contains(it))).count();
             // A few scenarios skip their restore because a node was removed permanently.
-            assert!(told >= 25, "{sign}: {told} of 30");
+            assert!(count >= 25, "{sign}: {count} of 30");
         }
     }
 
@@ -247,10 +249,10 @@ mod tests {
         let made = (1..2_000).map(|seed| scenario(seed, &Fault::kinds()).to_string());
         let asked: Vec<String> = made.filter(|it| it.contains("all members restarted")).collect();
         assert!(asked.len() > 20);
-        for story in asked {
-            let lines = story.lines().skip_while(|it| !it.contains("all members restarted"));
+        for text in asked {
+            let lines = text.lines().skip_while(|it| !it.contains("all members restarted"));
             let mut until_healed = lines.take_while(|it| !it.contains("heal everything"));
-            assert!(until_healed.any(|it| it.starts_with("  wait")), "{story}");
+            assert!(until_healed.any(|it| it.starts_with("  wait")), "{text}");
         }
     }
 
@@ -260,8 +262,8 @@ mod tests {
         step.instructions.iter().all(|instruction| {
             match instruction {
                 Instruction::Do(Action::Wait(span)) => now += span.duration(),
-                Instruction::Do(Action::Strike(strike)) => {
-                    if let FaultTrigger::In(span) = strike.trigger {
+                Instruction::Do(Action::Strike(scheduled)) => {
+                    if let FaultTrigger::In(span) = scheduled.trigger {
                         due = due.max(now + span.duration());
                     }
                 }

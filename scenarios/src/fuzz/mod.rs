@@ -61,7 +61,6 @@ use crate::{
 /// The result of running one scenario with one seed in the simulator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// The seed of the run.
     pub seed: u64,
     pub symptom: Symptom,
     /// The failure message, if the run did not pass.
@@ -118,7 +117,6 @@ impl Attempt {
         }
     }
 
-    /// Whether the run's verdict is a pass.
     #[must_use]
     pub fn passed(&self) -> bool {
         self.verdict() == Verdict::Pass
@@ -146,21 +144,21 @@ pub fn run_with_planted_bug(
     run_with_listener(scenario, seed, planted, &mut drop).0
 }
 
-/// Like [`run_with_planted_bug`], but passes every event to `hear` and also returns the full run result.
+/// Like [`run_with_planted_bug`], but passes every event to `on_event` and also returns the full run result.
 #[must_use]
 pub fn run_with_listener(
     scenario: &Scenario,
     seed: u64,
     planted: Option<&'static PlantedBug>,
-    hear: EventSink<'_>,
+    on_event: EventSink<'_>,
 ) -> (Attempt, RunResult) {
     let request =
         RunRequest { planted, ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
-    let mut clues = FailureContext::for_cluster(&scenario.cluster.name);
+    let mut context = FailureContext::for_cluster(&scenario.cluster.name);
     let (mut coverage, mut faults) = (Coverage::default(), FaultLog::new(scenario));
-    let mut tell = |event| {
-        clues.record(&event);
+    let mut record = |event| {
+        context.record(&event);
         faults.record(&event);
         if let RunEvent::Looked(snapshot) = &event {
             snapshot.plans.new.iter().for_each(|plan| coverage.record_plan(plan));
@@ -169,31 +167,24 @@ pub fn run_with_listener(
             writes += step.calls.as_ref().map_or(0, CallCounts::writes);
             steps.push(step.began);
         }
-        hear(event);
+        on_event(event);
     };
-    let ran = catch_unwind(AssertUnwindSafe(|| sim::run(&request, &mut tell)));
+    let ran = catch_unwind(AssertUnwindSafe(|| sim::run(&request, &mut record)));
     let ran = match ran {
         Ok(Ok(ran)) => ran,
         Ok(Err(cannot)) => RunResult::crashed(cannot.to_string(), Duration::ZERO),
         Err(panic) => RunResult::crashed(panic_message(&*panic), Duration::ZERO),
     };
-    let broken = ran
-        .outcome
-        .violations
-        .first()
-        .and_then(|it| truncate::ScenarioPosition::from_run_time(it.at, &steps));
-    let (cause, landings) =
-        (Cause::from_outcome(&ran.outcome, &clues), faults.count_faults(&ran.outcome.situations));
-    (
-        Attempt {
-            broken,
-            cause,
-            coverage,
-            landings,
-            ..Attempt::from_outcome(seed, &ran.outcome, writes)
-        },
-        ran,
-    )
+    let outcome = &ran.outcome;
+    let violation = outcome.violations.first();
+    let attempt = Attempt {
+        broken: violation.and_then(|it| truncate::ScenarioPosition::from_run_time(it.at, &steps)),
+        cause: Cause::from_outcome(outcome, &context),
+        coverage,
+        landings: faults.count_faults(&outcome.situations),
+        ..Attempt::from_outcome(seed, outcome, writes)
+    };
+    (attempt, ran)
 }
 
 /// Formats a panic payload as the failure reason of a run.
@@ -220,12 +211,11 @@ mod tests {
 
     #[test]
     fn failures_that_differ_only_in_numbers_are_equal() {
-        let one = normalize_reason(
+        for reason in [
             "`expect 3 members within 5m` did not come true: demo-2 does not answer",
-        );
-        let other = normalize_reason(
             "`expect 5 members within 1m` did not come true: demo-4 does not answer",
-        );
-        assert_eq!((one.as_str(), other.as_str()), ("# does not answer", "# does not answer"));
+        ] {
+            assert_eq!(normalize_reason(reason), "# does not answer");
+        }
     }
 }

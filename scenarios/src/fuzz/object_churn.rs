@@ -17,28 +17,29 @@ const COMPARED_KINDS: [&str; 6] = [
     "statefulsets.apps",
 ];
 
-/// Describes each object that was created or deleted more often in `now` than in the fault-free run `calm`.
+/// Creation and deletion counts, by object or by kind.
+type Churn = BTreeMap<String, ChurnCount>;
+
+/// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.
 ///
 /// An object is reported only if the total for its kind is also higher, because the leader, and so the target of a
 /// fault, differs between runs.
 #[must_use]
 pub fn churn_above_baseline(
-    calm: &BTreeMap<String, ChurnCount>,
+    baseline: &BTreeMap<String, ChurnCount>,
     now: &BTreeMap<String, ChurnCount>,
 ) -> Vec<String> {
-    let (calm, now) = (normalize_counts(calm), normalize_counts(now));
-    let (usually, in_all) = (sum_by_kind(&calm), sum_by_kind(&now));
+    let (baseline, now) = (normalize_counts(baseline), normalize_counts(now));
+    let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&now));
     let mut more = Vec::new();
-    for (object, lives) in now {
-        let usual = calm.get(&object).copied().unwrap_or_default();
+    for (object, churn) in now {
+        let usual = baseline.get(&object).copied().unwrap_or_default();
         let kind = kind_of(&object);
         let all = in_all.get(kind).copied().unwrap_or_default();
         let all_usually = usually.get(kind).copied().unwrap_or_default();
-        let created = all.created > all_usually.created;
-        let deleted = all.deleted > all_usually.deleted;
         let counts = [
-            ("created", lives.created, usual.created, created),
-            ("deleted", lives.deleted, usual.deleted, deleted),
+            ("created", churn.created, usual.created, all.created > all_usually.created),
+            ("deleted", churn.deleted, usual.deleted, all.deleted > all_usually.deleted),
         ];
         for (what, times, usual, in_all) in counts {
             if times > usual && in_all {
@@ -49,16 +50,16 @@ pub fn churn_above_baseline(
     more
 }
 
-fn normalize_counts(lives: &BTreeMap<String, ChurnCount>) -> BTreeMap<String, ChurnCount> {
-    sum_by_key(lives, |object| {
+fn normalize_counts(churn: &Churn) -> Churn {
+    sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
         let counts = COMPARED_KINDS.contains(&kind);
         counts.then(|| format!("{kind} {}", mask_ids(name)))
     })
 }
 
-fn sum_by_kind(lives: &BTreeMap<String, ChurnCount>) -> BTreeMap<String, ChurnCount> {
-    sum_by_key(lives, |object| Some(kind_of(object).to_owned()))
+fn sum_by_kind(churn: &Churn) -> Churn {
+    sum_by_key(churn, |object| Some(kind_of(object).to_owned()))
 }
 
 fn kind_of(object: &str) -> &str {
@@ -66,16 +67,13 @@ fn kind_of(object: &str) -> &str {
 }
 
 /// Sums the counts of objects that `name` maps to the same key. Objects that it maps to `None` are dropped.
-fn sum_by_key(
-    lives: &BTreeMap<String, ChurnCount>,
-    name: impl Fn(&str) -> Option<String>,
-) -> BTreeMap<String, ChurnCount> {
-    let mut sums: BTreeMap<String, ChurnCount> = BTreeMap::new();
-    for (object, lives) in lives {
+fn sum_by_key(churn: &Churn, name: impl Fn(&str) -> Option<String>) -> Churn {
+    let mut sums = Churn::new();
+    for (object, churn) in churn {
         if let Some(name) = name(object) {
             let sum = sums.entry(name).or_default();
-            sum.created += lives.created;
-            sum.deleted += lives.deleted;
+            sum.created += churn.created;
+            sum.deleted += churn.deleted;
         }
     }
     sums
@@ -92,42 +90,39 @@ fn mask_ids(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn counts_from(of: &[(&str, u64, u64)]) -> BTreeMap<String, ChurnCount> {
-        let lives = of.iter().map(|(object, created, deleted)| {
-            let (created, deleted) = (*created, *deleted);
-            ((*object).to_owned(), ChurnCount { created, deleted })
-        });
-        lives.collect()
+    fn counts_from(of: &[(&str, u64, u64)]) -> Churn {
+        let counts = |created, deleted| ChurnCount { created, deleted };
+        of.iter()
+            .map(|&(name, created, deleted)| (name.to_owned(), counts(created, deleted)))
+            .collect()
     }
 
     #[test]
     fn an_extra_creation_and_deletion_are_reported() {
-        let calm = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 1, 1)]);
+        let baseline = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 1, 1)]);
         let now = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 1)]);
-        let told = [
+        let expected = [
             "pods default/demo-1 created 2 times instead of 1",
             "pods default/demo-1 deleted 1 times instead of 0",
         ];
-        assert_eq!(churn_above_baseline(&calm, &now), told);
-        assert_eq!(churn_above_baseline(&calm, &calm), Vec::<String>::new());
-        assert_eq!(churn_above_baseline(&now, &calm), Vec::<String>::new());
+        assert_eq!(churn_above_baseline(&baseline, &now), expected);
+        assert_eq!(churn_above_baseline(&baseline, &baseline), Vec::<String>::new());
+        assert_eq!(churn_above_baseline(&now, &baseline), Vec::<String>::new());
     }
 
     #[test]
     fn the_same_churn_on_another_member_is_not_reported() {
-        let calm = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 0)]);
+        let baseline = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 0)]);
         let now = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 2, 1)]);
-        assert_eq!(churn_above_baseline(&calm, &now), Vec::<String>::new());
+        assert_eq!(churn_above_baseline(&baseline, &now), Vec::<String>::new());
     }
 
     #[test]
     fn names_with_another_id_are_the_same_and_leases_do_not_count() {
         let claim = |id: &str| format!("persistentvolumeclaims default/data-{id}-demo-3");
-        let calm = counts_from(&[(&claim("25d1ea5d"), 1, 1)]);
-        let now = counts_from(&[
-            (&claim("0123abcd"), 1, 1),
-            ("leases.coordination.k8s.io default/x", 5, 5),
-        ]);
-        assert_eq!(churn_above_baseline(&calm, &now), Vec::<String>::new());
+        let baseline = counts_from(&[(&claim("25d1ea5d"), 1, 1)]);
+        let lease = "leases.coordination.k8s.io default/x";
+        let now = counts_from(&[(&claim("0123abcd"), 1, 1), (lease, 5, 5)]);
+        assert_eq!(churn_above_baseline(&baseline, &now), Vec::<String>::new());
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use chaos::{Span, faults::ScheduledFault, targeting::FaultTrigger};
 
-use super::fairness;
+use super::{failure::instruction_count, fairness};
 pub use crate::compat::fuzz_shrink::*;
 use crate::scenario::{
     Action, Expectation, Instruction, KubernetesSetup, Scenario, Step,
@@ -87,17 +87,13 @@ impl Shrinker<'_> {
                 break;
             }
         }
-        self.try_edit(|scenario| {
-            remove_matching_instructions(scenario, |it| {
-                matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal))
-            })
-        });
+        let is_fault =
+            |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal));
+        self.try_edit(|scenario| remove_where(scenario, is_fault));
         self.try_edit(|scenario| {
             scenario.traffic = None;
             scenario.finally.retain(|it| *it != Expectation::WritesReadable);
-            remove_matching_instructions(scenario, |it| {
-                *it == Instruction::Expect(Expectation::WritesReadable)
-            });
+            remove_where(scenario, |it| *it == Instruction::Expect(Expectation::WritesReadable));
         });
     }
 
@@ -111,13 +107,9 @@ impl Shrinker<'_> {
     /// Tries to remove instructions from the end, in chunks of a half, a quarter, and so on down to one. Most
     /// instructions are unrelated to the failure, and each run can be slow.
     fn remove_instructions(&mut self) {
-        let count = |scenario: &Scenario| {
-            let steps = scenario.steps.iter();
-            steps.map(|step| step.instructions.len()).sum::<usize>()
-        };
-        let mut width = count(&self.best).div_ceil(2);
+        let mut width = instruction_count(&self.best).div_ceil(2);
         while width > 0 {
-            let mut end = count(&self.best);
+            let mut end = instruction_count(&self.best);
             while end > 0 {
                 let begin = end.saturating_sub(width);
                 self.try_edit(|scenario| remove_instruction_range(scenario, begin..end));
@@ -160,40 +152,33 @@ impl Shrinker<'_> {
 /// Replaces all steps before `step` with one that creates the cluster at the size and version they would leave. Removes
 /// instructions that become invalid.
 fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
-    let anew =
+    let initial_state =
         |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
-    let mut story = anew(scenario);
+    let mut state = initial_state(scenario);
     let mut before = scenario.steps[..step].iter().flat_map(|it| &it.instructions);
-    let told = before.try_for_each(|it| story.apply_instruction(it));
-    let (Ok(()), Some(count), Some(within)) = (told, story.size, Span::from_millis(300_000)) else {
+    let applied = before.try_for_each(|it| state.apply_instruction(it));
+    let (Ok(()), Some(count), Some(within)) = (applied, state.size, Span::from_millis(300_000))
+    else {
         return;
     };
-    (scenario.cluster.size, scenario.cluster.version) = (count, story.version);
+    (scenario.cluster.size, scenario.cluster.version) = (count, state.version);
     let instructions =
         vec![CREATE.once(), Instruction::Expect(Expectation::Members { count, within })];
     scenario.steps.splice(..step, [Step { title: "create".to_owned(), instructions }]);
-    let mut story = anew(scenario);
-    remove_matching_instructions(scenario, |it| story.apply_instruction(it).is_err());
+    let mut state = initial_state(scenario);
+    remove_where(scenario, |it| state.apply_instruction(it).is_err());
 }
 
-fn remove_matching_instructions(
-    scenario: &mut Scenario,
-    mut goes: impl FnMut(&Instruction) -> bool,
-) {
+fn remove_where(scenario: &mut Scenario, mut is_removed: impl FnMut(&Instruction) -> bool) {
     for step in &mut scenario.steps {
-        step.instructions.retain(|it| !goes(it));
+        step.instructions.retain(|it| !is_removed(it));
     }
 }
 
 /// Removes the instructions in `range`, where indices run across all steps.
 fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
-    let mut number = 0;
-    for step in &mut scenario.steps {
-        step.instructions.retain(|_| {
-            number += 1;
-            !range.contains(&(number - 1))
-        });
-    }
+    let mut indexes = 0_usize..;
+    remove_where(scenario, |_| indexes.next().is_some_and(|index| range.contains(&index)));
 }
 
 /// Sets the initial cluster size, and updates the expected member counts up to the first action that resizes or deletes
@@ -202,8 +187,8 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
         match instruction {
-            Instruction::Do(Action::User(deed))
-                if matches!(deed.row.data, DataEffect::Moves | DataEffect::Ends) =>
+            Instruction::Do(Action::User(action))
+                if matches!(action.row.data, DataEffect::Moves | DataEffect::Ends) =>
             {
                 return;
             }
@@ -217,35 +202,28 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
 
 /// Returns simpler variants of a wait or fault instruction, the simplest first.
 fn simpler_instructions(instruction: &Instruction) -> Vec<Instruction> {
-    match instruction {
-        Instruction::Do(Action::Wait(span)) => shorter_spans(*span)
-            .into_iter()
-            .map(|span| Instruction::Do(Action::Wait(span)))
-            .collect(),
-        Instruction::Do(Action::Strike(strike)) => simpler_faults(*strike)
-            .into_iter()
-            .map(|strike| Instruction::Do(Action::Strike(strike)))
-            .collect(),
+    let simpler: Vec<Action> = match instruction {
+        Instruction::Do(Action::Wait(span)) => {
+            shorter_spans(*span).into_iter().map(Action::Wait).collect()
+        }
+        Instruction::Do(Action::Strike(fault)) => {
+            simpler_faults(*fault).into_iter().map(Action::Strike).collect()
+        }
         _ => Vec::new(),
-    }
+    };
+    simpler.into_iter().map(Instruction::Do).collect()
 }
 
-fn simpler_faults(strike: ScheduledFault) -> Vec<ScheduledFault> {
-    let ScheduledFault { trigger, fault } = strike;
-    let mut simpler = Vec::new();
-    match trigger {
-        FaultTrigger::Now => {}
-        FaultTrigger::In(span) => {
-            let earlier = shorter_spans(span).into_iter().map(FaultTrigger::In);
-            simpler.extend(earlier.map(|trigger| ScheduledFault { trigger, fault }));
-        }
-        FaultTrigger::Every(span, _) => {
-            simpler.push(ScheduledFault { trigger: FaultTrigger::In(span), fault })
-        }
-        FaultTrigger::When(_) => {
-            simpler.push(ScheduledFault { trigger: FaultTrigger::In(Span::SECOND), fault })
-        }
-    }
+fn simpler_faults(scheduled: ScheduledFault) -> Vec<ScheduledFault> {
+    let ScheduledFault { trigger, fault } = scheduled;
+    let delays = match trigger {
+        FaultTrigger::Now => vec![],
+        FaultTrigger::In(span) => shorter_spans(span),
+        FaultTrigger::Every(span, _) => vec![span],
+        FaultTrigger::When(_) => vec![Span::SECOND],
+    };
+    let after = |delay| ScheduledFault { trigger: FaultTrigger::In(delay), fault };
+    let mut simpler: Vec<_> = delays.into_iter().map(after).collect();
     for span in fault.duration().map(shorter_spans).into_iter().flatten() {
         let fault = fault.lasting(span);
         simpler.push(ScheduledFault { trigger, fault });
@@ -273,12 +251,11 @@ mod tests {
     use crate::fuzz::generate;
 
     fn scheduled_faults(scenario: &Scenario) -> Vec<ScheduledFault> {
-        let told = scenario.steps.iter().flat_map(|step| &step.instructions);
-        let strikes = told.filter_map(|it| match it {
-            Instruction::Do(Action::Strike(strike)) => Some(*strike),
+        let faults = scenario.instructions().filter_map(|it| match it {
+            Instruction::Do(Action::Strike(scheduled)) => Some(*scheduled),
             _ => None,
         });
-        strikes.collect()
+        faults.collect()
     }
 
     /// A fake failure predicate: the scenario fails if it partitions the leader.
@@ -301,8 +278,7 @@ mod tests {
             let shrunk = shrink(&made, 1_000, &mut |it| partitions_leader(it));
             assert!(partitions_leader(&shrunk.scenario));
             assert_eq!(scheduled_faults(&shrunk.scenario).len(), 1, "{}", shrunk.scenario);
-            let told: usize = shrunk.scenario.steps.iter().map(|it| it.instructions.len()).sum();
-            assert!(told <= 2, "{}", shrunk.scenario);
+            assert!(instruction_count(&shrunk.scenario) <= 2, "{}", shrunk.scenario);
         }
         assert!(shrunk_any);
     }
@@ -320,17 +296,19 @@ mod tests {
 
     #[test]
     fn actions_that_cause_an_expected_status_are_kept() {
-        let read = |before: &str, said: &str| {
+        let read = |before: &str, expectation: &str| {
             let heading = "cluster demo: size 3, version 3.5.21\nstep \"a\"\ncreate the cluster";
             let cause = "expect 3 members\nkill leader\nwait 20s";
-            parse(&format!("{heading}\n{before}{cause}\n{said}")).expect("a scenario")
+            parse(&format!("{heading}\n{before}{cause}\n{expectation}")).expect("a scenario")
         };
-        for said in ["expect the status names \"down\" within 1m", "expect Degraded within 1m"] {
+        for expectation in
+            ["expect the status names \"down\" within 1m", "expect Degraded within 1m"]
+        {
             let expects =
                 |it: &Scenario| it.steps.last().and_then(|it| it.instructions.last()).cloned();
-            let long = read("kill a follower\n", said);
+            let long = read("kill a follower\n", expectation);
             let shrunk = shrink(&long, 1_000, &mut |it| expects(it) == expects(&long));
-            assert_eq!(shrunk.scenario, read("", said));
+            assert_eq!(shrunk.scenario, read("", expectation));
         }
     }
 
@@ -340,14 +318,9 @@ mod tests {
             let heading = format!("cluster demo: size {size}, version 3.5.21\nstep \"create\"");
             parse(&format!("{heading}\ncreate the cluster\n{lines}")).expect("a scenario")
         };
-        let long = read(
-            1,
-            "scale to 3\nback up the cluster\nstep \"b\"\nrestore the cluster in place\nkill leader",
-        );
-        assert_eq!(
-            shrink(&long, 1, &mut |_| true).scenario,
-            read(3, "expect 3 members\nstep \"b\"\nkill leader")
-        );
+        let lines = "scale to 3\nback up the cluster\nstep \"b\"\nrestore the cluster in place\nkill leader";
+        let shrunk = shrink(&read(1, lines), 1, &mut |_| true).scenario;
+        assert_eq!(shrunk, read(3, "expect 3 members\nstep \"b\"\nkill leader"));
     }
 
     #[test]

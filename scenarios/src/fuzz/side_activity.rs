@@ -8,7 +8,8 @@ use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
 use super::generator::CONVERGE_TIMEOUT_MS;
 use crate::scenario::{
-    Action, Expectation, Instruction, Step, UserObjectKind,
+    Action, Expectation, Instruction, Step,
+    UserObjectKind::{LimitRange, ResourceQuota},
     actions::{
         cluster::{DISABLE_TLS, PREFER_TLS, REQUIRE_TLS},
         data::{ENABLE_CONTINUOUS_BACKUP, RECORD_RESTORE_TARGET, SCHEDULE_BACKUPS},
@@ -45,8 +46,7 @@ const RESTART_ALL_PROBABILITY: f64 = 0.04;
 /// The probability that continuous backup is enabled along with scheduled backups, so that drills replay the write log.
 const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 
-/// Milliseconds allowed for a restore drill to pass. The kubelet's crash back-off can delay a pod by up to five
-/// minutes.
+/// Milliseconds allowed for a drill to pass. The kubelet's crash back-off can delay a pod by up to five minutes.
 const DRILL_TIMEOUT_MS: u64 = 600_000;
 
 /// Picks a random step, other than the first and the last, that satisfies `fits` and contains `heal everything`.
@@ -56,9 +56,7 @@ fn pick_step_with_faults<'a>(
     random: &mut SmallRng,
     fits: impl Fn(&Step) -> bool,
 ) -> Option<(&'a mut Step, usize)> {
-    let [_, changes @ .., _] = steps else {
-        return None;
-    };
+    let [_, changes @ .., _] = steps else { return None };
     let fitting = changes.iter_mut().filter_map(|step| {
         let healed = first_heal_index(step)?;
         fits(step).then_some((step, healed))
@@ -77,12 +75,8 @@ pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRn
     let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
     let mode = [other, &PREFER_TLS].choose(random).copied();
     let chosen = pick_step_with_faults(steps, random, |_| true);
-    let Some(((step, healed), mode)) = chosen.zip(mode) else {
-        return;
-    };
-    let Some(before) = last_wait_index(step, healed) else {
-        return;
-    };
+    let Some(((step, healed), mode)) = chosen.zip(mode) else { return };
+    let Some(before) = last_wait_index(step, healed) else { return };
     let at = random.random_range(0..=before);
     if !random.random_bool(CERT_MANAGER_PROBABILITY) {
         return step.instructions.insert(at, mode.once());
@@ -113,9 +107,7 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
         }
         _ => return,
     };
-    let Some((step, healed)) = pick_step_with_faults(steps, random, is_change_step) else {
-        return;
-    };
+    let Some((step, healed)) = pick_step_with_faults(steps, random, is_change_step) else { return };
     let at = random.random_range(0..=last_wait_index(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.once()));
     step.instructions.insert(at, first.once());
@@ -126,14 +118,8 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.once());
-    let Some((step, healed)) = pick_step_with_faults(steps, random, fits) else {
-        return;
-    };
-    let kind = if random.random_bool(0.5) {
-        UserObjectKind::ResourceQuota
-    } else {
-        UserObjectKind::LimitRange
-    };
+    let Some((step, healed)) = pick_step_with_faults(steps, random, fits) else { return };
+    let kind = if random.random_bool(0.5) { ResourceQuota } else { LimitRange };
     let rule = [Value::Kind(kind), Value::Text("of-the-house".to_owned())];
     let at = random.random_range(0..=healed);
     step.instructions.insert(healed, DELETE_USER_OBJECT.with(rule.clone()));
@@ -150,9 +136,7 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
     };
     // Other steps delete the cluster or depend on a specific backup.
     let fits = |step: &Step| is_change_step(step) && expects_running_members(step);
-    let Some((step, _)) = pick_step_with_faults(steps, random, fits) else {
-        return;
-    };
+    let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
     let mut before = vec![CREATE_USER_SERVICE.once(), SCHEDULE_BACKUPS.with([Value::Span(every)])];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
         before.push(ENABLE_CONTINUOUS_BACKUP.with([Value::Span(stored)]));
@@ -185,9 +169,7 @@ fn expects_running_members(step: &Step) -> bool {
 /// Creates an EtcdUser during a step's faults. Expects its certificate to be accepted, and to be denied once the
 /// EtcdUser is deleted. etcd authentication stays enabled.
 pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
-    let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else {
-        return;
-    };
+    let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else { return };
     let Some((step, healed)) = pick_step_with_faults(steps, random, expects_running_members) else {
         return;
     };
@@ -200,17 +182,11 @@ pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
 
 /// Adds a second EtcdCluster that exists from the first step and is scaled up while the main cluster has faults.
 pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
-    let [create, _, .., _] = steps else {
-        return;
-    };
+    let [create, _, .., _] = steps else { return };
     expect_second_cluster(create, 1);
     create.instructions.insert(0, CREATE_SECOND_CLUSTER.with([Value::Number(1)]));
-    let Some((change, _)) = pick_step_with_faults(steps, random, |_| true) else {
-        return;
-    };
-    let Some(healed) = expect_second_cluster(change, 2) else {
-        return;
-    };
+    let Some((change, _)) = pick_step_with_faults(steps, random, |_| true) else { return };
+    let Some(healed) = expect_second_cluster(change, 2) else { return };
     let at = random.random_range(0..=healed);
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with([Value::Number(2)]));
 }

@@ -15,14 +15,12 @@ use chaos::{
 #[must_use]
 pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    for kind in
-        kinds.iter().filter(|kind| kind.definition().is_drawn && kind.definition().odds > 0.0)
-    {
+    let is_drawn = |kind: &&Fault| kind.definition().is_drawn && kind.definition().odds > 0.0;
+    for kind in kinds.iter().filter(is_drawn) {
         let met = FaultCircumstance::ALL.into_iter().filter(|(_, it)| can_occur_in(kind, *it));
-        all.extend(met.map(|(words, _)| format!("{} {words}", kind.kind())));
-        all.extend(
-            OperatorCall::ALL.into_iter().filter_map(|(_, call)| (kind.definition().meets)(call)),
-        );
+        all.extend(met.map(|(name, _)| format!("{} {name}", kind.kind())));
+        let calls = OperatorCall::ALL.into_iter();
+        all.extend(calls.filter_map(|(_, call)| (kind.definition().meets)(call)));
     }
     all
 }
@@ -43,8 +41,8 @@ mod tests {
     #[test]
     fn targets_include_operator_kills_but_no_member_faults_without_a_cluster() {
         let all = coverage_targets(&Fault::kinds());
-        for moment in [CallTiming::Before, CallTiming::After] {
-            assert!(all.contains(&kill_situation_name(moment, OperatorCall::MemberAdd)));
+        for timing in [CallTiming::Before, CallTiming::After] {
+            assert!(all.contains(&kill_situation_name(timing, OperatorCall::MemberAdd)));
         }
         assert!(all.contains("kill while there is a learner"));
         assert!(!all.contains("kill without a cluster"));

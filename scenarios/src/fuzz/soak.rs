@@ -40,29 +40,30 @@ impl EpisodeGenerator for GeneratedEpisodes {
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send> {
         let (seed, kinds) = (Seed(self.seed).derive("soak"), self.kinds.clone());
         let swarm = FaultGenerator::new(seed, &kinds);
-        let mut story = ScenarioGenerator::new(seed.stream("story"), swarm, cluster)
+        let mut generator = ScenarioGenerator::new(seed.stream("story"), swarm, cluster)
             .with_upgrades_to(self.upgrades.clone());
         if !self.volumes_grow {
-            story = story.without_volume_expansion();
+            generator = generator.without_volume_expansion();
         }
-        (story.fills_up, story.goes_back) = (self.fills_up, self.goes_back);
+        (generator.fills_up, generator.goes_back) = (self.fills_up, self.goes_back);
         let (mut space, mut back) = (seed.stream("space"), seed.stream("back"));
         Box::new((1..).map(move |number| {
-            let mut step =
-                if space.random_bool(FULL_DATABASE_PROBABILITY) && story.can_fill_database() {
-                    let mut full = story.full_database_step();
-                    full.instructions.push(DELETE_FILLER_DATA.once());
-                    full
-                } else if back.random_bool(RESTORE_PROBABILITY) && story.can_restore_in_place() {
-                    story.point_in_time_recovery_step()
-                } else {
-                    story.random_change_step(number)
-                };
-            if story.desired_size() > 0 {
+            let mut step = if space.random_bool(FULL_DATABASE_PROBABILITY)
+                && generator.can_fill_database()
+            {
+                let mut full = generator.full_database_step();
+                full.instructions.push(DELETE_FILLER_DATA.once());
+                full
+            } else if back.random_bool(RESTORE_PROBABILITY) && generator.can_restore_in_place() {
+                generator.point_in_time_recovery_step()
+            } else {
+                generator.random_change_step(number)
+            };
+            if generator.desired_size() > 0 {
                 let readable = Expectation::WritesReadable;
                 step.instructions.push(Instruction::Expect(readable));
             }
-            story.redraw_fault_kinds(&kinds);
+            generator.redraw_fault_kinds(&kinds);
             step
         }))
     }

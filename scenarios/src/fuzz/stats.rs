@@ -31,14 +31,13 @@ pub struct CampaignStats {
     /// How often each combination of fault kind and cluster state occurred.
     pub situations: BTreeMap<String, u64>,
     #[serde(skip)]
-    wanted: BTreeSet<String>,
+    targets: BTreeSet<String>,
 }
 
 impl CampaignStats {
-    /// Creates empty statistics with `wanted` as the coverage targets.
     #[must_use]
-    pub fn with_targets(wanted: BTreeSet<String>) -> Self {
-        Self { wanted, ..Self::default() }
+    pub fn with_targets(targets: BTreeSet<String>) -> Self {
+        Self { targets, ..Self::default() }
     }
 
     pub fn add(&mut self, attempt: &Attempt) {
@@ -50,7 +49,6 @@ impl CampaignStats {
         self.landings += attempt.landings;
     }
 
-    /// Adds the counts of another shard.
     pub(crate) fn add_shard(&mut self, shard: &Self) {
         self.runs += shard.runs;
         self.failed += shard.failed;
@@ -71,14 +69,13 @@ impl CampaignStats {
     #[must_use]
     pub fn missing_targets(&self, times: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
-        let missing = self.wanted.iter().filter(|it| met(it) < times);
+        let missing = self.targets.iter().filter(|it| met(it) < times);
         missing.map(String::as_str).collect()
     }
 
-    /// Returns the number of coverage targets.
     #[must_use]
     pub fn target_count(&self) -> usize {
-        self.wanted.len()
+        self.targets.len()
     }
 
     #[must_use]

@@ -37,17 +37,16 @@ pub(super) struct Theme {
     pub may_be_filled: bool,
     /// Whether the scenario restores a backup, which needs volumes that every node can mount.
     pub restores: bool,
-    /// Whether a majority loses its data. Such scenarios have no client traffic, because acknowledged writes may be
-    /// lost.
+    /// Whether a majority loses its data. There is then no client traffic, because acknowledged writes may be lost.
     pub loses_quorum: bool,
     /// Whether the scenario waits for minutes, which makes heavy client traffic expensive.
     pub waits_long: bool,
 }
 
 const DEFAULT_THEME: Theme = Theme {
-    begin: |story| vec![story.creation_step()],
+    begin: |generator| vec![generator.creation_step()],
     middle: |_| None,
-    end: |story| vec![story.final_step()],
+    end: |generator| vec![generator.final_step()],
     aside: None,
     fewest_members: 1,
     size: None,
@@ -74,12 +73,14 @@ pub(super) const THEME_COUNT: usize = 16;
 static THEMES: [Theme; THEME_COUNT] = [
     // In-place restore from a backup.
     Theme {
-        middle: |story| story.can_restore().then(|| story.in_place_restore_step()),
+        middle: |generator| generator.can_restore().then(|| generator.in_place_restore_step()),
         ..BASE_RESTORE_THEME
     },
     // Point-in-time recovery to a target between two backups.
     Theme {
-        middle: |story| story.can_restore().then(|| story.point_in_time_recovery_step()),
+        middle: |generator| {
+            generator.can_restore().then(|| generator.point_in_time_recovery_step())
+        },
         waits_long: true,
         ..BASE_RESTORE_THEME
     },
@@ -92,9 +93,9 @@ static THEMES: [Theme; THEME_COUNT] = [
     },
     // Back up, delete, and recreate from the backup, with the original etcd version.
     Theme {
-        end: |story| {
-            let lost = story.can_restore().then(|| story.delete_and_restore_step());
-            lost.into_iter().chain([story.final_step()]).collect()
+        end: |generator| {
+            let lost = generator.can_restore().then(|| generator.delete_and_restore_step());
+            lost.into_iter().chain([generator.final_step()]).collect()
         },
         fewest_members: 3,
         may_upgrade: false,
@@ -102,17 +103,17 @@ static THEMES: [Theme; THEME_COUNT] = [
     },
     // Delete and recreate while the old PVCs are retained.
     Theme {
-        end: |story| vec![story.recreate_with_volumes_step()],
+        end: |generator| vec![generator.recreate_with_volumes_step()],
         volumes: VolumeRetention::Kept,
         ..BASE_PLAINTEXT_THEME
     },
     // The database reaches its quota.
     Theme {
-        begin: |story| {
-            story.fills_up = true;
-            vec![story.creation_step()]
+        begin: |generator| {
+            generator.fills_up = true;
+            vec![generator.creation_step()]
         },
-        middle: |story| story.can_fill_database().then(|| story.full_database_step()),
+        middle: |generator| generator.can_fill_database().then(|| generator.full_database_step()),
         quota_follows: Some(true),
         is_recent: true,
         may_be_filled: false,
@@ -120,15 +121,16 @@ static THEMES: [Theme; THEME_COUNT] = [
     },
     // An edit waits for the PodDisruptionBudget. With three members, each has its own node.
     Theme {
-        begin: |story| {
-            [story.creation_step()].into_iter().chain(story.blocked_eviction_step()).collect()
+        begin: |generator| {
+            let create = generator.creation_step();
+            [create].into_iter().chain(generator.blocked_eviction_step()).collect()
         },
         size: Some(3),
         ..DEFAULT_THEME
     },
     // Join an external etcd cluster.
     Theme {
-        begin: |story| vec![story.join_external_cluster_step()],
+        begin: |generator| vec![generator.join_external_cluster_step()],
         fewest_members: 0,
         may_switch_tls: true,
         may_be_filled: false,
@@ -136,7 +138,7 @@ static THEMES: [Theme; THEME_COUNT] = [
     },
     // Migrate to external members, which run the original etcd version, and back.
     Theme {
-        middle: |story| Some(story.migrate_out_and_back_step()),
+        middle: |generator| Some(generator.migrate_out_and_back_step()),
         may_upgrade: false,
         may_be_filled: false,
         ..BASE_PLAINTEXT_THEME
@@ -145,7 +147,7 @@ static THEMES: [Theme; THEME_COUNT] = [
     Theme { aside: Some(SideActivity::SwitchOfTls), fewest_members: 0, ..DEFAULT_THEME },
     // Rotate the CA.
     Theme {
-        end: |story| vec![story.ca_rotation_step(), story.final_step()],
+        end: |generator| vec![generator.ca_rotation_step(), generator.final_step()],
         fewest_members: 3,
         waits_long: true,
         ..BASE_TLS_THEME
@@ -155,22 +157,24 @@ static THEMES: [Theme; THEME_COUNT] = [
     // Scheduled backups and restore drills, with a user's Service that selects pods by a custom label.
     Theme { aside: Some(SideActivity::Drills), waits_long: true, ..DEFAULT_THEME },
     // Pause the cluster for longer than in-flight work may take.
-    Theme { middle: |story| Some(story.paused_cluster_step()), fewest_members: 0, ..DEFAULT_THEME },
+    Theme {
+        middle: |generator| Some(generator.paused_cluster_step()),
+        fewest_members: 0,
+        ..DEFAULT_THEME
+    },
     // Hold restarts for approval for longer than in-flight work may take.
-    Theme { middle: |story| Some(story.restart_approval_step()), ..DEFAULT_THEME },
+    Theme { middle: |generator| Some(generator.restart_approval_step()), ..DEFAULT_THEME },
     // The user deletes all PVCs while their pods run.
-    Theme { middle: |story| Some(story.user_error_step(true)), ..DEFAULT_THEME },
+    Theme { middle: |generator| Some(generator.user_error_step(true)), ..DEFAULT_THEME },
 ];
 
 impl Theme {
-    /// Returns the theme assigned to `seed`.
     pub(super) fn for_seed(seed: u64) -> &'static Self {
         &THEMES[theme_index(seed)]
     }
 }
 
-/// Returns the index into `THEMES` for `seed`. Each round is reshuffled, or a shard would always get the same few
-/// themes.
+/// Returns the index into `THEMES`. Each round is reshuffled, or a shard would always get the same few themes.
 pub(super) fn theme_index(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);

@@ -35,8 +35,8 @@ pub struct SmallestFailure {
     pub tried: u32,
 }
 
-/// Shrinks `scenario` while it fails with the symptom and cause of `failed`. Before each run, calls `tell` with the
-/// number of runs and the smallest scenario so far.
+/// Shrinks `scenario` while it fails with the symptom and cause of `failed`. Before each run, calls `on_progress`
+/// with the number of runs and the smallest scenario so far.
 ///
 /// # Errors
 ///
@@ -46,31 +46,31 @@ pub fn shrink_with_limits(
     failed: &Attempt,
     limits: &ShrinkLimits,
     arguments: &[String],
-    tell: &mut dyn FnMut(u32, &Scenario),
+    on_progress: &mut dyn FnMut(u32, &Scenario),
 ) -> io::Result<SmallestFailure> {
     let until = wall_time() + limits.time;
     let is_over = || wall_time() >= until || stop_signal::received().is_some();
-    let (mut worker, mut trouble) = (None, None);
+    let (mut worker, mut spawn_error) = (None, None);
     let (mut answer, mut tried, mut smallest) = (None, 0, scenario.clone());
     let mut fails = |candidate: &Scenario| {
-        if is_over() || tried >= limits.tries || trouble.is_some() {
+        if is_over() || tried >= limits.tries || spawn_error.is_some() {
             return false;
         }
-        let hired = worker.take().map_or_else(|| Worker::spawn(arguments), Ok);
-        let mut hired = match hired {
-            Ok(hired) => hired,
+        let running = worker.take().map_or_else(|| Worker::spawn(arguments), Ok);
+        let mut running = match running {
+            Ok(running) => running,
             Err(error) => {
-                trouble = Some(error);
+                spawn_error = Some(error);
                 return false;
             }
         };
         tried += 1;
-        tell(tried, &smallest);
+        on_progress(tried, &smallest);
         let scenario = Some(candidate.to_string());
         let task = Task { scenario, ..Task::from_seed(failed.seed) };
         // A candidate that hangs or crashes its worker is a different failure.
-        let Ok(now) = hired.run_task(&task, limits.run, is_over) else { return false };
-        worker = Some(hired);
+        let Ok(now) = running.run_task(&task, limits.run, is_over) else { return false };
+        worker = Some(running);
         let fails = now.attempt.symptom == failed.symptom && now.attempt.cause == failed.cause;
         if fails {
             answer = Some(now);
@@ -81,5 +81,5 @@ pub fn shrink_with_limits(
     let mut endings = failed.broken.into_iter().flat_map(|at| truncated_scenarios(scenario, at));
     let cut = endings.find(|ending| fails(ending));
     let scenario = shrink(cut.as_ref().unwrap_or(scenario), limits.tries, &mut fails).scenario;
-    trouble.map_or(Ok(SmallestFailure { scenario, answer, tried }), Err)
+    spawn_error.map_or(Ok(SmallestFailure { scenario, answer, tried }), Err)
 }

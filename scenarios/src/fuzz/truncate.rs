@@ -60,16 +60,14 @@ mod tests {
 
     #[test]
     fn truncation_replaces_the_rest_with_a_wait() {
-        let story = |rest: &str| {
+        let scenario = |rest: &str| {
             let heading = "cluster demo: size 3, version 3.5.21\nstep \"a\"\ncreate the cluster";
             parse(&format!("{heading}\n{rest}")).expect("a scenario")
         };
-        let whole = story("wait 10s\nkill leader\nexpect 3 members\nstep \"b\"\nwait 1m");
-        let at = ScenarioPosition::from_run_time(
-            Duration::from_secs(14),
-            &[0, 310].map(Duration::from_secs),
-        );
-        let expected = [story("wait 17s"), story("wait 10s\nkill leader\nwait 7s")];
+        let whole = scenario("wait 10s\nkill leader\nexpect 3 members\nstep \"b\"\nwait 1m");
+        let steps = [0, 310].map(Duration::from_secs);
+        let at = ScenarioPosition::from_run_time(Duration::from_secs(14), &steps);
+        let expected = [scenario("wait 17s"), scenario("wait 10s\nkill leader\nwait 7s")];
         assert_eq!(truncated_scenarios(&whole, at.expect("in a step")), expected);
     }
 }

@@ -47,7 +47,6 @@ pub struct TaskResult {
     pub page: Option<String>,
     /// Copied from [`Task::is_remembered`].
     pub is_remembered: bool,
-    /// The tag of the task.
     pub tag: usize,
     /// The CPU time that the worker spent on the task; 0 if the worker hung or died.
     pub cpu_ms: u64,
@@ -91,10 +90,10 @@ impl Worker {
         let (Some(tasks), Some(answers)) = (stdin, stdout) else {
             return Err(io::ErrorKind::BrokenPipe.into());
         };
-        let (told, lines) = mpsc::channel();
+        let (sender, lines) = mpsc::channel();
         thread::spawn(move || {
             let lines = BufReader::new(answers).lines().map_while(Result::ok);
-            lines.map(|line| told.send(line)).all(|sent| sent.is_ok())
+            lines.map(|line| sender.send(line)).all(|sent| sent.is_ok())
         });
         Ok(Self { child, tasks, lines })
     }

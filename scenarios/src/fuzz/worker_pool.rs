@@ -34,7 +34,7 @@ pub struct WorkerPool {
 }
 
 impl WorkerPool {
-    /// Runs the tasks until `is_over` returns true. Calls `hear` with each result as it arrives, and stops if that
+    /// Runs the tasks until `is_over` returns true. Calls `on_result` with each result as it arrives, and stops if that
     /// returns false.
     ///
     /// # Errors
@@ -44,22 +44,19 @@ impl WorkerPool {
         &self,
         tasks: impl Iterator<Item = Task> + Send,
         is_over: impl Fn() -> bool,
-        mut hear: impl FnMut(TaskResult) -> bool,
+        mut on_result: impl FnMut(TaskResult) -> bool,
     ) -> io::Result<()> {
         let (tasks, over) = (Mutex::new(tasks), AtomicBool::new(false));
-        let (told, heard) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         thread::scope(|scope| {
-            let workers: Vec<_> = (0..self.jobs)
-                .map(|_| {
-                    let told = told.clone();
-                    scope.spawn(|| self.drive_worker(&tasks, &over, told))
-                })
-                .collect();
-            drop(told);
-            let mut goes_on = true;
-            while goes_on && !is_over() {
-                match heard.recv_timeout(POLL_INTERVAL) {
-                    Ok(answer) => goes_on = hear(answer),
+            let spawn = |sender: mpsc::Sender<TaskResult>| {
+                scope.spawn(|| self.drive_worker(&tasks, &over, sender))
+            };
+            let workers: Vec<_> = vec![sender; self.jobs as usize].into_iter().map(spawn).collect();
+            let mut continues = true;
+            while continues && !is_over() {
+                match receiver.recv_timeout(POLL_INTERVAL) {
+                    Ok(answer) => continues = on_result(answer),
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => break,
                 }
@@ -69,8 +66,8 @@ impl WorkerPool {
                 let end = worker.join();
                 end.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             });
-            while goes_on && let Ok(answer) = heard.try_recv() {
-                goes_on = hear(answer);
+            while continues && let Ok(answer) = receiver.try_recv() {
+                continues = on_result(answer);
             }
             ended
         })
@@ -80,26 +77,23 @@ impl WorkerPool {
         &self,
         tasks: &Mutex<impl Iterator<Item = Task>>,
         over: &AtomicBool,
-        told: mpsc::Sender<TaskResult>,
+        sender: mpsc::Sender<TaskResult>,
     ) -> io::Result<()> {
         let mut worker = None;
         while !over.load(Ordering::Relaxed) {
             let next = tasks.lock().next();
             let Some(task) = next else { break };
-            let mut hired = match worker.take() {
-                Some(worker) => worker,
-                None => Worker::spawn(&self.arguments)?,
-            };
-            let answer = hired.run_task(&task, self.limit, || over.load(Ordering::Relaxed));
+            let mut running = worker.take().map_or_else(|| Worker::spawn(&self.arguments), Ok)?;
+            let answer = running.run_task(&task, self.limit, || over.load(Ordering::Relaxed));
             if answer.is_ok() {
-                worker = Some(hired);
+                worker = Some(running);
             }
             let answer = match answer {
                 Ok(answer) => answer,
                 Err(WorkerError::Unwanted) => break,
                 Err(why) => crash_result(&task, &why.to_string()),
             };
-            if told.send(answer).is_err() {
+            if sender.send(answer).is_err() {
                 break;
             }
         }

@@ -11,7 +11,7 @@ use chaos::{
 };
 use rand::Rng;
 
-use super::{CONVERGE_TIMEOUT_MS, ScenarioGenerator, push_heal, wait_instruction};
+use super::{ScenarioGenerator, expect_condition, expect_eventually, push_heal, wait_instruction};
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Step,
     actions::{
@@ -54,7 +54,7 @@ impl ScenarioGenerator {
     /// Generates a step with a user error. If `claims` is true, the user deletes all PVCs of running pods. Otherwise
     /// the user applies an invalid manifest or the original one.
     pub(in crate::fuzz) fn user_error_step(&mut self, claims: bool) -> Step {
-        let (version, volume) = (self.told.version, self.told.volume);
+        let (version, volume) = (self.state.version, self.state.volume);
         let mut instructions = Vec::new();
         if claims {
             self.push_action(&mut instructions, DELETE_PVCS.once());
@@ -66,10 +66,10 @@ impl ScenarioGenerator {
             self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL.once());
             instructions.extend(wait_instruction(5_000));
             // Upgrades and volume expansions cannot be undone, so the user requests them again.
-            if self.told.version != version {
+            if self.state.version != version {
                 self.push_action(&mut instructions, UPGRADE.with([Value::Version(version)]));
             }
-            if self.told.volume != volume {
+            if self.state.volume != volume {
                 self.push_action(&mut instructions, GROW_VOLUMES.with([Value::Number(volume)]));
             }
         }
@@ -149,7 +149,7 @@ impl ScenarioGenerator {
             .map(|within| Expectation::MomentStored { within });
         instructions.extend(stored.map(Instruction::Expect));
         instructions.extend(self.draw_faults(1, Duration::from_secs(15), false, false));
-        self.told.moment = Some(RestoreTargetStage::Stored);
+        self.state.moment = Some(RestoreTargetStage::Stored);
         self.push_action(&mut instructions, RESTORE_TO_TARGET.once());
         instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
         push_heal(&mut instructions);
@@ -182,7 +182,7 @@ impl ScenarioGenerator {
     }
 
     fn enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
-        if let (None, Some(span)) = (self.told.moment, Span::from_millis(10_000)) {
+        if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
             self.push_action(instructions, ENABLE_CONTINUOUS_BACKUP.with([Value::Span(span)]));
             // Only points in time after the first full backup can be restored.
             instructions.extend(expect_status_contains("Continuous"));
@@ -245,11 +245,11 @@ impl ScenarioGenerator {
     /// Generates a step that fills the database to its quota, frees space by deleting keys or expanding volumes, and
     /// then injects faults.
     pub(in crate::fuzz) fn full_database_step(&mut self) -> Step {
-        let quota = (self.told.volume * 1024 - 512) / 2;
+        let quota = (self.state.volume * 1024 - 512) / 2;
         let mut instructions = vec![FILL_DATABASE.with([Value::Number(quota)])];
         instructions.extend(wait_instruction(3_000));
         if self.can_expand_volumes() && self.random.random_bool(0.5) {
-            let larger = Value::Number(self.told.volume + 1);
+            let larger = Value::Number(self.state.volume + 1);
             self.push_action(&mut instructions, GROW_VOLUMES.with([larger]));
         } else {
             instructions.push(DELETE_FILLER_DATA.once());
@@ -258,16 +258,9 @@ impl ScenarioGenerator {
         instructions.extend(wait_instruction(1_000));
         instructions.extend(self.draw_faults(2, Duration::from_secs(15), true, false));
         self.push_convergence_checks(&mut instructions, true);
-        let available =
-            |within| Expectation::Condition { kind: Condition::Available, holds: true, within };
-        instructions.extend(expect_eventually(available));
+        instructions.extend(expect_condition(Condition::Available));
         Step { title: "the database is full".to_owned(), instructions }
     }
-}
-
-/// Builds an expectation with the standard convergence timeout.
-pub(super) fn expect_eventually(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
-    Span::from_millis(CONVERGE_TIMEOUT_MS).map(make).map(Instruction::Expect)
 }
 
 /// Builds an expectation that `text` appears in a reason or message of the cluster's status.

@@ -36,7 +36,7 @@ impl ScenarioGenerator {
     }
 
     pub(super) fn push_volume_expansion(&mut self, edits: &mut Vec<Instruction>) {
-        self.push_action(edits, GROW_VOLUMES.with([Value::Number(self.told.volume + 1)]));
+        self.push_action(edits, GROW_VOLUMES.with([Value::Number(self.state.volume + 1)]));
     }
 
     fn can_upgrade(&self) -> bool {
@@ -45,7 +45,7 @@ impl ScenarioGenerator {
 
     /// Appends a change to the next newer etcd version or, occasionally, to the previous one.
     pub(super) fn push_version_change(&mut self, edits: &mut Vec<Instruction>) {
-        let version = self.told.version;
+        let version = self.state.version;
         let newer = self.upgrades.iter().find(|it| **it > version);
         let older = self.upgrades.iter().rfind(|it| **it < version);
         let next = newer.filter(|_| !self.random.random_bool(0.3)).or(older).or(newer);
@@ -57,8 +57,8 @@ impl ScenarioGenerator {
     pub(super) fn push_random_scale(&mut self, edits: &mut Vec<Instruction>) {
         let sizes = [0, 1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5];
         let may_be = |it: &u32| *it != self.desired_size() && *it >= self.fewest;
-        let others: Vec<u32> = sizes.into_iter().filter(may_be).collect();
-        if let Some(size) = others.choose(&mut self.random) {
+        let candidates: Vec<u32> = sizes.into_iter().filter(may_be).collect();
+        if let Some(size) = candidates.choose(&mut self.random) {
             self.push_action(edits, SCALE.with([Value::Number(*size)]));
         }
     }

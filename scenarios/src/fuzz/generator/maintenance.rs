@@ -9,9 +9,8 @@ use chaos::invariants::pause_is_respected::IN_FLIGHT_GRACE_PERIOD;
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator,
-    disasters::{expect_eventually, expect_status_contains},
-    push_heal, wait_instruction,
+    ScenarioGenerator, disasters::expect_status_contains, expect_eventually, push_heal,
+    wait_instruction,
 };
 use crate::scenario::{
     Expectation, Instruction, Step,
@@ -29,8 +28,7 @@ const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 /// Milliseconds from the restart for the new CA until shortly before members restart again to stop trusting the old CA.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
-/// The probability that a CA rotation step runs until the old CA is removed, which costs as much as two other
-/// scenarios.
+/// The probability that a CA rotation runs until the old CA is removed, which costs as much as two other scenarios.
 const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
 
 /// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.

@@ -28,7 +28,7 @@ use crate::scenario::{
         data::FILL_DATABASE,
     },
     slot::Value,
-    state::ScenarioState as Told,
+    state::ScenarioState,
 };
 
 /// Milliseconds allowed for the cluster to reach its desired state after all faults are healed.
@@ -51,7 +51,7 @@ pub struct ScenarioGenerator {
     random: SmallRng,
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
-    told: Told,
+    state: ScenarioState,
     /// Whether members have run the desired version. etcd cannot skip a release, even while the cluster is stopped.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
@@ -79,14 +79,14 @@ impl ScenarioGenerator {
     /// Creates a generator for a cluster that does not exist yet. Faults are drawn from `swarm`.
     #[must_use]
     pub fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
-        let mut told = Told::new(cluster, false, &[]);
+        let mut state = ScenarioState::new(cluster, false, &[]);
         // Every generated step assumes that the cluster exists or is being created.
-        let _ = told.apply_instruction(&CREATE.once());
+        let _ = state.apply_instruction(&CREATE.once());
         Self {
             resizes: SizeChange::default(),
             random,
             swarm,
-            told,
+            state,
             runs_version: true,
             upgrades: UPGRADE_VERSIONS.to_vec(),
             volumes_grow: true,
@@ -101,7 +101,6 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Disables steps that expand volumes.
     #[must_use]
     pub fn without_volume_expansion(self) -> Self {
         Self { volumes_grow: false, ..self }
@@ -121,13 +120,13 @@ impl ScenarioGenerator {
     /// Returns the desired number of members after the steps generated so far.
     #[must_use]
     pub fn desired_size(&self) -> u32 {
-        self.told.size.unwrap_or_default()
+        self.state.size.unwrap_or_default()
     }
 
     /// Appends a user action to `instructions` and applies it to the tracked state.
     fn push_action(&mut self, instructions: &mut Vec<Instruction>, next: Instruction) {
         // Callers pass only valid actions; an invalid one would make the scenario fail to parse.
-        let _ = self.told.apply_instruction(&next);
+        let _ = self.state.apply_instruction(&next);
         instructions.push(next);
     }
 
@@ -159,7 +158,9 @@ impl ScenarioGenerator {
             self.push_random_edit(&mut edits);
         }
         let sizes = edits.iter().filter_map(|edit| match edit {
-            Instruction::Do(Action::User(deed)) if deed.is_kind(&SCALE) => Some(deed.number()),
+            Instruction::Do(Action::User(action)) if action.is_kind(&SCALE) => {
+                Some(action.number())
+            }
             _ => None,
         });
         let least = sizes.clone().chain([before]).min().unwrap_or(0);
@@ -183,11 +184,11 @@ impl ScenarioGenerator {
         self.fills_up
             && self.desired_size() > 0
             && self.runs_version
-            && release(self.told.version) >= (3, 5, 23)
+            && release(self.state.version) >= (3, 5, 23)
     }
 
     fn can_expand_volumes(&self) -> bool {
-        self.volumes_grow && self.told.volume < MAX_VOLUME_GIB
+        self.volumes_grow && self.state.volume < MAX_VOLUME_GIB
     }
 
     pub(super) fn can_restore(&self) -> bool {
@@ -197,7 +198,7 @@ impl ScenarioGenerator {
     }
 
     pub(super) fn has_restore_target(&self) -> bool {
-        self.told.moment.is_some()
+        self.state.moment.is_some()
     }
 
     pub(super) fn final_step(&mut self) -> Step {
@@ -207,17 +208,15 @@ impl ScenarioGenerator {
         }
         // A quorum recovery retains the PVCs of the other members, even after the cluster is deleted.
         if self.random.random_bool(0.3) && !self.loses_quorum && !self.has_moved {
-            let strikes = self.draw_faults(1, Duration::from_secs(3), false, false);
-            let struck = !strikes.is_empty();
-            instructions.extend(strikes);
+            let faults = self.draw_faults(1, Duration::from_secs(3), false, false);
+            let has_faults = !faults.is_empty();
+            instructions.extend(faults);
             self.push_action(&mut instructions, DELETE.once());
-            if struck {
+            if has_faults {
                 instructions.extend(wait_instruction(10_000));
                 push_heal(&mut instructions);
             }
-            if let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) {
-                instructions.push(Instruction::Expect(Expectation::NothingLeft { within }));
-            }
+            instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
         }
         if instructions.is_empty() {
             instructions.extend(wait_instruction(1_000));
@@ -237,40 +236,38 @@ impl ScenarioGenerator {
     }
 
     /// Draws up to `count` scheduled faults. Faults that target a member are included only if `members` is true, and at
-    /// most one destroys data, if `one_may_lose_data` is true.
+    /// most one destroys data, if `may_lose_data` is true.
     fn draw_faults(
         &mut self,
         count: usize,
         within: Duration,
         members: bool,
-        one_may_lose_data: bool,
+        mut may_lose_data: bool,
     ) -> Vec<Instruction> {
-        let mut may_lose_data = one_may_lose_data;
-        let mut strikes = Vec::new();
+        let mut faults = Vec::new();
         for _ in 0..count * 8 {
-            let Some(strike) = self.swarm.draw_scheduled_fault(within) else {
-                break;
-            };
-            if strike.fault.target().is_some() && !members
-                || !self.is_node_loss_survivable(&strike.fault)
+            let Some(scheduled) = self.swarm.draw_scheduled_fault(within) else { break };
+            if scheduled.fault.target().is_some() && !members
+                || !self.is_node_loss_survivable(&scheduled.fault)
             {
                 continue;
             }
-            if !self.resizes.will_trigger(&strike)
+            if !self.resizes.will_trigger(&scheduled)
                 && !self.swarm.random_bool(KEEP_UNLIKELY_FAULT_PROBABILITY)
             {
                 continue;
             }
-            if strike.fault.definition().destroys_data && !std::mem::take(&mut may_lose_data) {
+            if scheduled.fault.definition().destroys_data && !std::mem::take(&mut may_lose_data) {
                 continue;
             }
-            self.node_gone |= destroys_node(&strike.fault) && strike.fault.duration().is_none();
-            strikes.push(Instruction::Do(Action::Strike(strike)));
-            if strikes.len() == count {
+            self.node_gone |=
+                destroys_node(&scheduled.fault) && scheduled.fault.duration().is_none();
+            faults.push(Instruction::Do(Action::Strike(scheduled)));
+            if faults.len() == count {
                 break;
             }
         }
-        strikes
+        faults
     }
 
     /// Returns a fault of this kind on member `ordinal` that lasts until it is healed, or `None` if the kind is
@@ -282,34 +279,34 @@ impl ScenarioGenerator {
         Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
     }
 
-    fn push_convergence_checks(&mut self, instructions: &mut Vec<Instruction>, struck: bool) {
-        if struck {
+    fn push_convergence_checks(&mut self, instructions: &mut Vec<Instruction>, has_faults: bool) {
+        if has_faults {
             let time = self.random.random_range(3..=25);
             instructions.extend(wait_instruction(time * 1_000));
             push_heal(instructions);
         }
-        let spans = (Span::from_millis(CONVERGE_TIMEOUT_MS), Span::from_millis(STABLE_PERIOD_MS));
-        if let (Some(within), Some(lasting)) = spans {
-            let count = self.desired_size();
-            // The stability check is slow, so only some steps include it.
-            let stays = self.random.random_bool(0.4);
-            if stays {
-                // A repair may be delayed, because etcd rejects new members for a few seconds after a restart.
-                instructions.push(Instruction::Expect(Expectation::Condition {
-                    kind: Condition::Ready,
-                    holds: true,
-                    within,
-                }));
-            }
-            self.runs_version |= count > 0;
-            let members = Expectation::Members { count, within };
-            instructions.push(Instruction::Expect(members));
-            if stays {
-                let stays = Expectation::Stays { count, lasting };
-                instructions.push(Instruction::Expect(stays));
-            }
+        let count = self.desired_size();
+        // The stability check is slow, so only some steps include it.
+        let stays = self.random.random_bool(0.4);
+        if stays {
+            // A repair may be delayed, because etcd rejects new members for a few seconds after a restart.
+            instructions.extend(expect_condition(Condition::Ready));
+        }
+        self.runs_version |= count > 0;
+        instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
+        if let Some(lasting) = Span::from_millis(STABLE_PERIOD_MS).filter(|_| stays) {
+            instructions.push(Instruction::Expect(Expectation::Stays { count, lasting }));
         }
     }
+}
+
+/// Builds an expectation with the standard convergence timeout.
+fn expect_eventually(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
+    Span::from_millis(CONVERGE_TIMEOUT_MS).map(make).map(Instruction::Expect)
+}
+
+fn expect_condition(kind: Condition) -> Option<Instruction> {
+    expect_eventually(|within| Expectation::Condition { kind, holds: true, within })
 }
 
 /// Appends `heal everything`, after a wait if delayed faults are still pending. A cancelled fault would test nothing.
@@ -320,8 +317,8 @@ fn push_heal(instructions: &mut Vec<Instruction>) {
     for instruction in &instructions[healed..] {
         match instruction {
             Instruction::Do(Action::Wait(span)) => left = left.saturating_sub(span.duration()),
-            Instruction::Do(Action::Strike(strike)) => {
-                if let FaultTrigger::In(span) = strike.trigger {
+            Instruction::Do(Action::Strike(scheduled)) => {
+                if let FaultTrigger::In(span) = scheduled.trigger {
                     left = left.max(span.duration());
                 }
             }
@@ -339,6 +336,5 @@ fn destroys_node(fault: &Fault) -> bool {
 }
 
 fn wait_instruction(millis: u64) -> Option<Instruction> {
-    let span = Span::from_millis(millis)?;
-    Some(Instruction::Do(Action::Wait(span)))
+    Span::from_millis(millis).map(Action::Wait).map(Instruction::Do)
 }

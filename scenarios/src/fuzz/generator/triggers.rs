@@ -6,8 +6,7 @@ use chaos::{
     targeting::{FaultTrigger, OperatorCall, TriggerSituation},
 };
 
-/// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire such
-/// triggers.
+/// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire it.
 pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
 /// How a step changes the number of members.

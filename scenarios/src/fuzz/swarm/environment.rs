@@ -94,9 +94,7 @@ mod tests {
         let default = Environment::default();
         assert_eq!(Environment { nodes: 6, tainted: true, ..default }.timeout_factor(), 1);
         assert_eq!(Environment { kubernetes_slowdown: 50, ..default }.timeout_factor(), 8);
-        assert_eq!(
-            Environment { dns_cache: Span::from_millis(30_000), ..default }.timeout_factor(),
-            3
-        );
+        let dns_cache = Span::from_millis(30_000);
+        assert_eq!(Environment { dns_cache, ..default }.timeout_factor(), 3);
     }
 }

@@ -80,12 +80,8 @@ impl FaultGenerator {
         let mut fault = kind.hitting(target).lasting(lasts);
         if fault.trigger_call().is_some() {
             let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
-            let nth = if call == OperatorCall::Write {
-                self.random.random_range(1..=12)
-            } else {
-                self.random.random_range(1..=2)
-            };
-            fault = fault.at(nth, call);
+            let last = if call == OperatorCall::Write { 12 } else { 2 };
+            fault = fault.at(self.random.random_range(1..=last), call);
         }
         let trigger = if self.random.random_bool(0.25) {
             let (_, situation) = *TriggerSituation::ALL.choose(&mut self.random)?;
@@ -126,31 +122,27 @@ fn log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> 
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
-    fn draw_faults(seed: u64) -> Vec<String> {
+    fn draw_faults(seed: u64, count: usize) -> Vec<ScheduledFault> {
         let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
-        let strikes = (0..40).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30)));
-        strikes.map(|strike| strike.to_string()).collect()
+        (0..count).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30))).collect()
     }
 
     #[test]
     fn the_same_seed_draws_the_same_faults() {
-        assert_eq!(draw_faults(7), draw_faults(7));
-        assert_ne!(draw_faults(7), draw_faults(8));
-        assert_eq!(draw_faults(7).len(), 40);
+        assert_eq!(draw_faults(7, 40), draw_faults(7, 40));
+        assert_ne!(draw_faults(7, 40), draw_faults(8, 40));
+        assert_eq!(draw_faults(7, 40).len(), 40);
     }
 
     #[test]
     fn over_many_seeds_every_kind_is_drawn_and_each_seed_leaves_some_out() {
-        let kinds = |seed: u64| {
-            let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
-            let strikes =
-                (0..60).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30)));
-            let kinds = strikes.map(|strike| strike.fault.kind());
-            kinds.collect::<std::collections::BTreeSet<String>>()
-        };
-        let all: std::collections::BTreeSet<_> = (0..200).flat_map(kinds).collect();
+        let kinds =
+            |seed: u64| BTreeSet::from_iter(draw_faults(seed, 60).iter().map(|it| it.fault.kind()));
+        let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
         let drawn = Fault::kinds()
             .into_iter()
             .filter(|kind| kind.definition().is_drawn && kind.definition().odds > 0.0);

@@ -79,9 +79,9 @@ impl UnscriptedFaults {
             (FaultTarget::OrAny(TargetRole::Majority), 2),
             (FaultTarget::All, 1),
         ];
-        let row = kind.definition();
-        let removes_nodes = row.place == FaultLocation::Node && row.destroys_data;
-        let hits_one = kind.peer().is_some() || row.damage.is_some() || removes_nodes;
+        let definition = kind.definition();
+        let removes_nodes = definition.place == FaultLocation::Node && definition.destroys_data;
+        let hits_one = kind.peer().is_some() || definition.damage.is_some() || removes_nodes;
         let possible =
             WEIGHTED_TARGETS.into_iter().filter(|(target, _)| !(hits_one && target.is_group()));
         let weighted: Vec<FaultTarget> =
@@ -99,11 +99,8 @@ impl UnscriptedFaults {
             }
             _ => log_uniform(&mut self.random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
         };
-        let longest = if kind.definition().is_expensive {
-            MAX_EXPENSIVE_FAULT_DURATION
-        } else {
-            MAX_FAULT_DURATION
-        };
+        let is_expensive = kind.definition().is_expensive;
+        let longest = if is_expensive { MAX_EXPENSIVE_FAULT_DURATION } else { MAX_FAULT_DURATION };
         Span::from_millis(u64::try_from(drawn.duration().min(longest).as_millis()).ok()?)
     }
 }
@@ -126,10 +123,8 @@ mod tests {
     #[test]
     fn every_kind_is_drawn_and_parses_back_for_a_cluster_of_one() {
         let mut kinds = BTreeSet::new();
-        for fault in (0..100)
-            .flat_map(draw_faults)
-            .filter(|fault| kinds.insert((fault.kind(), fault.definition().words, fault.target())))
-        {
+        let is_new = |it: &Fault| kinds.insert((it.kind(), it.definition().words, it.target()));
+        for fault in (0..100).flat_map(draw_faults).filter(is_new) {
             let text = format!(
                 "cluster demo: size 1, version 3.6.16\n\
                  traffic: 1 puts and 1 reads per second over 8 keys\n\
@@ -161,12 +156,8 @@ mod tests {
 
     #[test]
     fn a_seed_flips_at_most_one_bit() {
-        let flips = |seed| {
-            draw_faults(seed)
-                .iter()
-                .filter(|it| it.definition().damage == Some(DamageKind::Database))
-                .count()
-        };
+        let is_flip = |it: &Fault| it.definition().damage == Some(DamageKind::Database);
+        let flips = |seed| draw_faults(seed).into_iter().filter(is_flip).count();
         assert_eq!((0..100).map(flips).max(), Some(1));
     }
 }

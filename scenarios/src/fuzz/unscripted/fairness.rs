@@ -9,8 +9,11 @@ use crate::{
     scenario::{
         Action, Expectation, Instruction, Oracle, Scenario, UserAction,
         actions::{
-            DataEffect, generic,
-            generic::{CREATE_WITH_SPEC, PATCH_SPEC},
+            DataEffect,
+            generic::{
+                self, CREATE_WITH_SPEC, FOLLOW_ADVICE, FOLLOW_URGENT_ADVICE, IGNORE_ADVICE,
+                PATCH_SPEC,
+            },
             manual_changes::{REMOVE_POD_QUOTA, SET_POD_QUOTA},
         },
         parse::parse_instruction,
@@ -23,15 +26,11 @@ use crate::{
 ///
 /// Returns the reason why it cannot.
 pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
-    let mut state = FairnessChecker {
-        scenario,
-        spec: Value::Null,
-        done: Vec::new(),
-        obstacles: BTreeSet::new(),
-    };
-    for line in scenario.steps.iter().flat_map(|step| &step.instructions) {
+    let (done, obstacles) = (Vec::new(), BTreeSet::new());
+    let mut state = FairnessChecker { scenario, spec: Value::Null, done, obstacles };
+    for line in scenario.instructions() {
         match line {
-            Instruction::Do(Action::User(deed)) => state.apply_action(deed)?,
+            Instruction::Do(Action::User(action)) => state.apply_action(action)?,
             Instruction::Do(Action::Strike(_)) => {
                 state.obstacles.insert(OperatorBlocker::Fault);
             }
@@ -61,21 +60,21 @@ struct FairnessChecker<'a> {
 }
 
 impl<'a> FairnessChecker<'a> {
-    fn apply_action(&mut self, deed: &'a UserAction) -> Result<(), &'static str> {
-        if deed.row.data == DataEffect::Begins {
+    fn apply_action(&mut self, action: &'a UserAction) -> Result<(), &'static str> {
+        if action.row.data == DataEffect::Begins {
             self.spec = self.scenario.cluster.spec();
             self.obstacles.retain(|it| !matches!(it, OperatorBlocker::Annotation(_)));
         }
-        let blocks = || TABLE.annotations.get(deed.annotation_key()).is_some_and(|it| it.blocks);
-        if deed.is_kind(&CREATE_WITH_SPEC) || deed.is_kind(&PATCH_SPEC) {
-            return self.apply_patch(deed.yaml());
-        } else if deed.is_kind(&generic::ANNOTATE) && blocks() {
-            self.obstacles.insert(OperatorBlocker::Annotation(deed.annotation_key()));
-        } else if deed.is_kind(&generic::REMOVE_ANNOTATION) {
-            self.obstacles.remove(&OperatorBlocker::Annotation(deed.annotation_key()));
-        } else if deed.is_kind(&SET_POD_QUOTA) {
+        let blocks = || TABLE.annotations.get(action.annotation_key()).is_some_and(|it| it.blocks);
+        if action.is_kind(&CREATE_WITH_SPEC) || action.is_kind(&PATCH_SPEC) {
+            return self.apply_patch(action.yaml());
+        } else if action.is_kind(&generic::ANNOTATE) && blocks() {
+            self.obstacles.insert(OperatorBlocker::Annotation(action.annotation_key()));
+        } else if action.is_kind(&generic::REMOVE_ANNOTATION) {
+            self.obstacles.remove(&OperatorBlocker::Annotation(action.annotation_key()));
+        } else if action.is_kind(&SET_POD_QUOTA) {
             self.obstacles.insert(OperatorBlocker::PodQuota);
-        } else if deed.is_kind(&REMOVE_POD_QUOTA) {
+        } else if action.is_kind(&REMOVE_POD_QUOTA) {
             self.obstacles.remove(&OperatorBlocker::PodQuota);
         }
         Ok(())
@@ -94,13 +93,9 @@ impl<'a> FairnessChecker<'a> {
 
     fn check_oracle(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
         let reaction = self.done.iter().rev().find_map(|line| match line {
-            Instruction::Do(Action::User(deed)) => {
-                let rows = [
-                    &generic::FOLLOW_ADVICE,
-                    &generic::FOLLOW_URGENT_ADVICE,
-                    &generic::IGNORE_ADVICE,
-                ];
-                rows.into_iter().any(|row| deed.is_kind(row)).then_some(deed)
+            Instruction::Do(Action::User(action)) => {
+                let policies = [&FOLLOW_ADVICE, &FOLLOW_URGENT_ADVICE, &IGNORE_ADVICE];
+                policies.into_iter().any(|policy| action.is_kind(policy)).then_some(action)
             }
             _ => None,
         });
@@ -109,10 +104,9 @@ impl<'a> FairnessChecker<'a> {
             checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))
         };
         let is_in_order = match oracle {
-            Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&generic::IGNORE_ADVICE)),
+            Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&IGNORE_ADVICE)),
             Oracle::Converges => {
-                reaction.is_some_and(|it| it.is_kind(&generic::FOLLOW_ADVICE))
-                    && follows(Oracle::Recovers)
+                reaction.is_some_and(|it| it.is_kind(&FOLLOW_ADVICE)) && follows(Oracle::Recovers)
             }
             _ => follows(Oracle::Converges),
         };

@@ -88,7 +88,7 @@ struct UnscriptedGenerator {
     spec: SpecGenerator,
     prefix: Option<&'static ScenarioPrefix>,
     /// The tracked scenario state, which validates each instruction as the parser will.
-    story: ScenarioState,
+    state: ScenarioState,
     /// Keys of the annotations that the user has set.
     annotations: BTreeSet<&'static str>,
     /// The names of the prerequisite objects that were already created.
@@ -108,15 +108,14 @@ impl UnscriptedGenerator {
             spec.restrict_to_few_fields(&mut random);
         }
         let cluster = spec.cluster_declaration();
-        let mut story = ScenarioState::new(&cluster, true, &surroundings.own);
-        story.unscripted = true;
+        let mut state = ScenarioState::new(&cluster, true, &surroundings.own);
+        state.unscripted = true;
         Self {
             is_safety_only: random.random_bool(SAFETY_ONLY_PROBABILITY),
             is_narrow,
-            hurried: if !is_narrow && random.random_bool(0.4) {
-                random.random_range(1..=6)
-            } else {
-                0
+            hurried: match !is_narrow && random.random_bool(0.4) {
+                true => random.random_range(1..=6),
+                false => 0,
             },
             random,
             swarm: FaultGenerator::new(seed, kinds),
@@ -126,7 +125,7 @@ impl UnscriptedGenerator {
             cluster,
             spec,
             prefix,
-            story,
+            state,
             annotations: BTreeSet::new(),
             prepared: BTreeSet::new(),
             lines: Vec::new(),
@@ -140,7 +139,7 @@ impl UnscriptedGenerator {
 
     /// Appends an instruction if it is valid in the current state. Returns whether it was appended.
     fn push(&mut self, line: Instruction) -> bool {
-        let makes_sense = self.story.apply_instruction(&line).is_ok();
+        let makes_sense = self.state.apply_instruction(&line).is_ok();
         self.lines.extend(makes_sense.then_some(line));
         makes_sense
     }

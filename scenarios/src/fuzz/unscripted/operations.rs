@@ -70,11 +70,8 @@ impl UnscriptedGenerator {
         let mut left = self.random.random_range(if self.is_narrow { 4..=8 } else { 5..=16 });
         // An operation that is impossible in the current state does not count.
         for _ in 0..100 {
-            let Some((operation, _)) =
-                choose_weighted(&mut self.random, &operations, |it| it.1.into())
-            else {
-                break;
-            };
+            let chosen = choose_weighted(&mut self.random, &operations, |it| it.1.into());
+            let Some((operation, _)) = chosen else { break };
             if left > 0 && self.push_operation(operation) {
                 left -= 1;
                 self.push_random_wait();
@@ -88,10 +85,10 @@ impl UnscriptedGenerator {
         let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == InputTiming::Always);
         let annotations = annotations
             .map(|(key, it)| (Operation::Annotate(key, it), it.odds, TABLE_OPERATION_WEIGHT));
-        let others = TABLE.actions.iter();
-        let others = others
+        let actions = TABLE.actions.iter();
+        let actions = actions
             .map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, TABLE_OPERATION_WEIGHT));
-        let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(others);
+        let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(actions);
         if self.is_narrow {
             return self.choose_few_operations(all.collect());
         }
@@ -115,11 +112,8 @@ impl UnscriptedGenerator {
         });
         let count = self.random.random_range(1..=2);
         let chosen = choose_weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
-        chosen
-            .into_iter()
-            .map(|(operation, ..)| (operation, 2))
-            .chain([(Operation::Edit, 3)])
-            .collect()
+        let weighted = chosen.into_iter().map(|(operation, ..)| (operation, 2));
+        weighted.chain([(Operation::Edit, 3)]).collect()
     }
 
     /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
@@ -159,7 +153,7 @@ impl UnscriptedGenerator {
     }
 
     fn may_have_backup(&self) -> bool {
-        let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(deed)) if deed.yaml().value()["kind"] == "EtcdBackup");
+        let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(action)) if action.yaml().value()["kind"] == "EtcdBackup");
         self.spec.has_field("backup.schedule") || self.lines.iter().any(is_backup)
     }
 
@@ -178,16 +172,12 @@ impl UnscriptedGenerator {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
         }
-        let Some(value) =
-            row.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&row.needs))
-        else {
-            return false;
-        };
+        let value = row.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&row.needs));
+        let Some(value) = value else { return false };
         let mut values = vec![Value::Text(key.to_owned()), Value::Quoted(value.clone())];
         if row.pod {
-            values.push(Value::Number(
-                self.random.random_range(0..self.story.size.unwrap_or(0).max(1)),
-            ));
+            let pods = self.state.size.unwrap_or(0).max(1);
+            values.push(Value::Number(self.random.random_range(0..pods)));
             return self.push(generic::ANNOTATE_POD.with(values));
         }
         if row.needs.iter().any(|path| path == "backup.store") {
@@ -224,18 +214,12 @@ impl UnscriptedGenerator {
     }
 
     fn push_corruption_fault(&mut self, is_wanted: fn(DamageKind) -> bool) -> bool {
-        let kinds: Vec<Fault> = self
-            .kinds
-            .iter()
-            .filter(|it| it.definition().damage.is_some_and(is_wanted))
-            .copied()
-            .collect();
+        let mut kinds = self.kinds.clone();
+        kinds.retain(|it| it.definition().damage.is_some_and(is_wanted));
         let kind = choose_weighted(&mut self.random, &kinds, |it| it.definition().odds.max(0.3));
-        let target = if self.random.random_bool(0.5) {
-            FaultTarget::Any
-        } else {
-            FaultTarget::OrAny(TargetRole::Leader)
-        };
+        let hits_any = self.random.random_bool(0.5);
+        let target =
+            if hits_any { FaultTarget::Any } else { FaultTarget::OrAny(TargetRole::Leader) };
         let lasts = span_from_secs(self.random.random_range(5..=120));
         kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
     }
@@ -255,12 +239,8 @@ impl UnscriptedGenerator {
         };
         let faults: Vec<Fault> = self.kinds.iter().filter(destroys).copied().collect();
         let fault = choose_weighted(&mut self.random, &faults, |it| it.definition().odds);
-        let targets = [
-            FaultTarget::OrAny(TargetRole::Leader),
-            FaultTarget::OrAny(TargetRole::Majority),
-            FaultTarget::OrAny(TargetRole::Majority),
-            FaultTarget::All,
-        ];
+        let [leader, majority] = [TargetRole::Leader, TargetRole::Majority].map(FaultTarget::OrAny);
+        let targets = [leader, majority, majority, FaultTarget::All];
         let target = targets.choose(&mut self.random).copied();
         // Without a backup, nothing is left to test once all data is gone.
         let loses_all = target == Some(FaultTarget::All) || self.spec.size() < 3;
@@ -292,9 +272,8 @@ impl UnscriptedGenerator {
         }
         self.create_prerequisites();
         self.push_creation();
-        for (key, row) in
-            TABLE.annotations.iter().filter(|(_, it)| it.when == InputTiming::Recreation)
-        {
+        let annotations = TABLE.annotations.iter();
+        for (key, row) in annotations.filter(|(_, it)| it.when == InputTiming::Recreation) {
             if self.annotations.is_empty() && self.random.random_bool(row.odds) {
                 self.annotate(key, row);
             }
@@ -303,9 +282,8 @@ impl UnscriptedGenerator {
     }
 
     fn change_advice_policy(&mut self) -> bool {
-        let delay = [Value::Span(span_from_secs(
-            *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1),
-        ))];
+        let seconds = *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1);
+        let delay = [Value::Span(span_from_secs(seconds))];
         let line = match self.random.random_range(0..10) {
             0 => generic::IGNORE_ADVICE.once(),
             1 => generic::FOLLOW_ADVICE.with(delay),

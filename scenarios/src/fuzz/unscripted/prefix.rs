@@ -40,9 +40,9 @@ impl UnscriptedGenerator {
     pub(super) fn push_prefix(&mut self, prefix: &ScenarioPrefix) {
         for line in prefix_instructions(prefix) {
             match &line {
-                Instruction::Do(Action::Strike(strike)) => self.push_fault(strike.fault),
-                Instruction::Do(Action::User(deed)) if deed.is_kind(&PATCH_SPEC) => {
-                    self.spec.merge(deed.yaml().value(), InputTiming::Always) && self.push(line)
+                Instruction::Do(Action::Strike(scheduled)) => self.push_fault(scheduled.fault),
+                Instruction::Do(Action::User(action)) if action.is_kind(&PATCH_SPEC) => {
+                    self.spec.merge(action.yaml().value(), InputTiming::Always) && self.push(line)
                 }
                 _ => self.push(line),
             };

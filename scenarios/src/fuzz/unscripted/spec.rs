@@ -22,8 +22,7 @@ fn set_at_creation_probability(field: &Field) -> f64 {
 /// The maximum number of attempts to find a valid edit. All of them fail mainly when the seed uses very few fields.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// Added to each field's `odds` to get its weight when an edit picks a field, so `size` is edited more often than a
-/// label.
+/// Added to each field's `odds` to get its weight in an edit, so `size` is edited more often than a label.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
@@ -48,11 +47,8 @@ impl SpecGenerator {
         let mut spec =
             Self { valid, mistake: None, previous: Value::Null, rows, needs_toleration: false };
         for path in ["size", "version", "storage.retentionPolicy"] {
-            spec.try_set_fields(
-                TABLE.fields_under(path).take(1).collect(),
-                InputTiming::FirstCreation,
-                random,
-            );
+            let field = TABLE.fields_under(path).take(1).collect();
+            spec.try_set_fields(field, InputTiming::FirstCreation, random);
         }
         if needs_toleration {
             let tolerating: Vec<FieldEntry> =
@@ -208,10 +204,8 @@ impl SpecGenerator {
             if spec.size() == 0 {
                 spec.valid["size"] = json!(3);
             }
-            let sizes = TABLE
-                .fields
-                .get("storage.size")
-                .filter(|_| spec.rows.iter().any(|it| it.0 == "storage.size"));
+            let is_edited = spec.rows.iter().any(|it| it.0 == "storage.size");
+            let sizes = TABLE.fields.get("storage.size").filter(|_| is_edited);
             if let Some(largest) = sizes.and_then(|it| it.valid.last()) {
                 spec.valid["storage"]["size"] = largest.clone();
             }
@@ -223,9 +217,8 @@ impl SpecGenerator {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
         let restores = restores && self.has_field("backup.store");
-        for row in
-            TABLE.fields.iter().filter(|(_, it)| it.when == InputTiming::Recreation && restores)
-        {
+        let rows = TABLE.fields.iter().filter(|_| restores);
+        for row in rows.filter(|(_, it)| it.when == InputTiming::Recreation) {
             if random.random_bool(row.1.probability()) {
                 self.try_set_if_unset(row, InputTiming::Recreation, random);
             }
@@ -287,10 +280,8 @@ impl SpecGenerator {
 fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut SmallRng) {
     // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
     for _ in 0..TABLE.fields.len() {
-        let Some((path, field)) = rows.pop().or_else(|| missing_required_field(spec, random))
-        else {
-            return;
-        };
+        let next = rows.pop().or_else(|| missing_required_field(spec, random));
+        let Some((path, field)) = next else { return };
         let copied = field.copies.as_ref().and_then(|source| json_path::get(spec, source));
         let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };
         json_path::set(spec, path, value);

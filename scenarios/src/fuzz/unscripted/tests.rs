@@ -18,8 +18,8 @@ static SCENARIOS: LazyLock<Vec<Scenario>> =
     LazyLock::new(|| (1..=1_500).map(|seed| scenario(seed, &Fault::kinds())).collect());
 
 fn user_actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
-    scenario.steps.iter().flat_map(|step| &step.instructions).filter_map(|line| match line {
-        Instruction::Do(Action::User(deed)) => Some(deed),
+    scenario.instructions().filter_map(|line| match line {
+        Instruction::Do(Action::User(action)) => Some(action),
         _ => None,
     })
 }
@@ -46,9 +46,10 @@ fn every_seed_gives_a_fair_scenario_that_parses_back() {
 fn every_row_of_the_table_is_generated() {
     let mut missing: BTreeSet<&str> =
         TABLE.fields.keys().chain(TABLE.annotations.keys()).map(String::as_str).collect();
-    for deed in SCENARIOS.iter().flat_map(user_actions) {
+    for action in SCENARIOS.iter().flat_map(user_actions) {
         missing.retain(|name| {
-            *name != deed.annotation_key() && json_path::get(deed.yaml().value(), name).is_none()
+            *name != action.annotation_key()
+                && json_path::get(action.yaml().value(), name).is_none()
         });
     }
     assert_eq!(missing, BTreeSet::new());
@@ -59,13 +60,12 @@ fn every_row_of_the_table_is_generated() {
 fn every_generated_spec_has_known_validity() {
     for made in SCENARIOS.iter().take(300) {
         let mut spec = made.cluster.spec();
-        for deed in
-            user_actions(made).filter(|it| it.is_kind(&CREATE_WITH_SPEC) || it.is_kind(&PATCH_SPEC))
-        {
-            if deed.is_kind(&CREATE_WITH_SPEC) {
+        let sets_spec = |it: &&UserAction| it.is_kind(&CREATE_WITH_SPEC) || it.is_kind(&PATCH_SPEC);
+        for action in user_actions(made).filter(sets_spec) {
+            if action.is_kind(&CREATE_WITH_SPEC) {
                 spec = made.cluster.spec();
             }
-            json_patch::merge(&mut spec, deed.yaml().value());
+            json_patch::merge(&mut spec, action.yaml().value());
             assert_ne!(TABLE.validity(&spec), Validity::Unknown, "{spec}\n{made}");
         }
     }
@@ -73,7 +73,7 @@ fn every_generated_spec_has_known_validity() {
 
 #[test]
 fn a_scenario_that_no_operator_could_pass_is_unfair() {
-    let judge = |lines: &str| {
+    let check_lines = |lines: &str| {
         let heading =
             "unscripted\ncluster demo: size 3, version 3.5.21\nthe quota follows the volumes";
         let text = format!(
@@ -82,8 +82,8 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
         check(&parse(&text).expect("a scenario"))
     };
     let follows = "follow urgent advice after 1s";
-    assert_eq!(judge(&format!("kill the leader\nheal everything\n{follows}")), Ok(()));
-    assert!(judge("wait 1s").is_err(), "the user ignores the advice");
+    assert_eq!(check_lines(&format!("kill the leader\nheal everything\n{follows}")), Ok(()));
+    assert!(check_lines("wait 1s").is_err(), "the user ignores the advice");
     for obstacle in [
         "cut off the leader for 1h",
         "set the annotation etcd.etcd.io/paused to \"true\"",
@@ -91,6 +91,6 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
         "patch the spec with {version: latest}",
         "patch the spec with {podTemplate: {priorityClassName: databases}}",
     ] {
-        assert!(judge(&format!("{obstacle}\n{follows}")).is_err(), "{obstacle}");
+        assert!(check_lines(&format!("{obstacle}\n{follows}")).is_err(), "{obstacle}");
     }
 }
