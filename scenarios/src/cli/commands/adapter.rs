@@ -30,18 +30,18 @@ pub(super) fn test_adapter(options: &TryAdapter) -> Result<Verdict, CommandError
     let adapter = adapter_setup::load_adapter(&options.adapter)?;
     let entered =
         worlds::prepare_with_operator(WorldKind::Serve, None, &adapter, (&options.operator, None));
-    let ground = adapter_setup::require_local_world(entered)?;
+    let world = adapter_setup::require_local_world(entered)?;
     let mut scenario =
         parse(SMOKE_SCENARIO).expect("the scenario is a constant that a test covers");
     scenario.cluster.version = options.etcd_version;
     let request =
         RunRequest { adapter: Some(Arc::clone(&adapter)), ..RunRequest::new(scenario, 1) };
-    let mut tell = |event| {
-        if let RunEvent::Happened(moment) = event {
-            println!("{:>6.1} s  {}", moment.at.as_secs_f64(), moment.what);
+    let mut on_event = |event| {
+        if let RunEvent::Happened(entry) = event {
+            println!("{:>6.1} s  {}", entry.at.as_secs_f64(), entry.what);
         }
     };
-    let ran = ground.run(&request, &mut tell);
+    let ran = world.run(&request, &mut on_event);
     let outcome = ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?.outcome;
     println!();
     let mut verdict = outcome.verdict;

@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use chaos::{adapter::Adapter, world::WorldSetupError};
 
-use super::CommandError;
+use super::{CommandError, bad_input};
 use crate::{
     cli::Run,
     report::{
@@ -15,23 +15,18 @@ use crate::{
         run::WorldKind,
     },
     scenario::{Scenario, library::NamedScenario},
-    worlds,
     worlds::{
-        PrepareOutcome, PreparedWorld,
+        self, PrepareOutcome, PreparedWorld,
         kube::{KubeOptions, OperatorChoice},
     },
 };
 
-fn bad_input(why: impl std::fmt::Display) -> CommandError {
-    CommandError::BadInput(format!("error: {why}"))
-}
-
 pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     let adapter = Adapter::load(path).map_err(|why| bad_input(format!("failed to {why}")))?;
-    if let Some(words) = find_invalid_cannot_entry(&adapter) {
+    if let Some(entry) = find_invalid_cannot_entry(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
-            "{path}: the `cannot` entry `{words}` does not match the start of any sentence: \
+            "{path}: the `cannot` entry `{entry}` does not match the start of any sentence: \
              `scenarios language` lists them"
         )));
     }
@@ -41,9 +36,9 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
 /// Loads the adapter passed to `scenarios run`, if any, and checks that the other options are compatible with it.
 pub(super) fn adapter_for_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandError> {
     let Some(path) = &options.any.adapter else { return Ok(None) };
-    let others =
+    let kube_args =
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
-    match (options.world, &options.kube.operator, others.first()) {
+    match (options.world, &options.kube.operator, kube_args.first()) {
         (WorldKind::Sim, ..) => {
             Err(bad_input("an external operator cannot run in virtual time: remove `--world sim`"))
         }
@@ -66,16 +61,16 @@ pub(super) fn retain_supported(
     adapter: Option<&Adapter>,
     entries: &mut Vec<NamedScenario>,
 ) -> Result<Vec<String>, CommandError> {
-    let mut told = Vec::new();
+    let mut skipped = Vec::new();
     entries.retain(|entry| {
         let why = adapter.and_then(|adapter| reduce_to_supported(adapter, &entry.scenario).err());
-        told.extend(why.iter().map(|why| format!("{}: {why}", entry.name)));
+        skipped.extend(why.iter().map(|why| format!("{}: {why}", entry.name)));
         why.is_none()
     });
-    if entries.is_empty() && !told.is_empty() {
-        return Err(bad_input(told.join("\n")));
+    if entries.is_empty() && !skipped.is_empty() {
+        return Err(bad_input(skipped.join("\n")));
     }
-    Ok(told)
+    Ok(skipped)
 }
 
 /// Returns the scenario as it will run with this adapter, and the sentences that were skipped.
@@ -97,13 +92,9 @@ pub(super) fn enter_world(
 ) -> Result<PreparedWorld, CommandError> {
     let (world, etcd, operator) =
         (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
+    let commands = (operator.as_str(), options.any.beside.as_deref());
     require_local_world(match adapter.filter(|_| world != WorldKind::Kube) {
-        Some(it) => worlds::prepare_with_operator(
-            world,
-            etcd,
-            it,
-            (&operator, options.any.beside.as_deref()),
-        ),
+        Some(it) => worlds::prepare_with_operator(world, etcd, it, commands),
         None => worlds::prepare_world(world, etcd, &options.kube),
     })
 }
@@ -112,7 +103,7 @@ pub(super) fn require_local_world(
     entered: Result<PrepareOutcome, WorldSetupError>,
 ) -> Result<PreparedWorld, CommandError> {
     match entered {
-        Ok(PrepareOutcome::Here(ground)) => Ok(ground),
+        Ok(PrepareOutcome::Here(world)) => Ok(world),
         Ok(PrepareOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),
         Err(error) => Err(CommandError::BadInput(error.to_string())),
     }

@@ -18,10 +18,14 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{CommandError, adapter_setup, outputs::write_output_file};
+use super::{
+    CommandError, adapter_setup, bad_input, failed_to, load_scenarios, outputs::write_output_file,
+};
 use crate::{
-    cli,
-    cli::output,
+    cli::{
+        self,
+        output::card::{render_html, render_text, summarize_run},
+    },
     report::{
         EXIT_BAD_INPUT, Verdict,
         card::{
@@ -31,7 +35,7 @@ use crate::{
         },
         reproduce,
     },
-    scenario::{library, library::NamedScenario},
+    scenario::library::NamedScenario,
     stop_signal,
 };
 
@@ -45,9 +49,9 @@ const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A run of one scenario, seed and operator that has not started yet.
 struct PlannedRun {
     card: usize,
-    words: Vec<String>,
+    args: Vec<String>,
     page: Option<PathBuf>,
-    played: ScoredRun,
+    scored: ScoredRun,
 }
 
 pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandError> {
@@ -67,7 +71,7 @@ pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandErr
     if options.json {
         println!("{:#}", json!({"setting": describe_setup(options, left), "cards": cards}));
     } else {
-        print!("{}", output::card::render_text(&cards, &describe_setup(options, left)));
+        print!("{}", render_text(&cards, &describe_setup(options, left)));
     }
     ended?;
     if let Some(signal) = stop_signal::received() {
@@ -82,34 +86,27 @@ pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandErr
 }
 
 fn spawn_error(error: io::Error) -> CommandError {
-    CommandError::Cannot(format!("error: failed to start a run: {error}"))
+    failed_to(format!("start a run: {error}"))
 }
 
 fn select_scenarios(options: &cli::Card) -> Result<Vec<NamedScenario>, CommandError> {
-    let found = if options.scenarios.is_empty() {
-        library::all_built_in()
-            .map(|all| all.into_iter().filter(|it| is_scored_by_default(&it.scenario)).collect())
-    } else {
-        let named = options.scenarios.iter().map(|it| library::find_matching(it));
-        named.collect::<Result<Vec<_>, _>>().map(|it| it.concat())
-    };
-    found.map_err(|error| CommandError::BadInput(error.to_string()))
+    let mut found = load_scenarios(&options.scenarios)?;
+    found.retain(|it| !options.scenarios.is_empty() || is_scored_by_default(&it.scenario));
+    Ok(found)
 }
 
 fn plan_runs(
     options: &cli::Card,
-    stories: &[NamedScenario],
+    scenarios: &[NamedScenario],
 ) -> Result<(Vec<ScoreCard>, Vec<PlannedRun>), CommandError> {
     if options.operator.len() != options.adapter.len() {
-        return Err(CommandError::BadInput(
-            "error: each --operator requires one --adapter".to_owned(),
-        ));
+        return Err(bad_input("each --operator requires one --adapter"));
     }
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
     for (index, path) in options.adapter.iter().enumerate() {
         let adapter = adapter_setup::load_adapter(path)?;
         let mut card = ScoreCard { operator: adapter.operator.clone(), ..ScoreCard::default() };
-        for story in stories {
+        for story in scenarios {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
             match reduce_to_supported(&adapter, &story.scenario).map_or_else(
@@ -124,7 +121,7 @@ fn plan_runs(
         }
         cards.push(card);
     }
-    runs.sort_by_key(|run| (run.played.seed, run.played.story.clone()));
+    runs.sort_by_key(|run| (run.scored.seed, run.scored.story.clone()));
     Ok((cards, runs))
 }
 
@@ -134,36 +131,21 @@ fn plan_run(
     (story, seed): (&str, u64),
     number: usize,
 ) -> PlannedRun {
-    let (operator, adapter) =
-        (&options.operator[card], options.adapter[card].display().to_string());
-    let words = [
-        "run",
-        story,
-        "--operator",
-        operator,
-        "--adapter",
-        &adapter,
-        "--fair",
-        "--seed",
-        &seed.to_string(),
-    ];
-    let words = words.map(str::to_owned).to_vec();
+    let (operator, adapter) = (&options.operator[card], options.adapter[card].to_string_lossy());
+    let args = ["run", story, "--operator", operator, "--adapter", &adapter, "--fair", "--seed"];
+    let mut args = args.map(str::to_owned).to_vec();
+    args.push(seed.to_string());
     let plain = |path: &Path| {
-        path.file_stem()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .replace(|c: char| !c.is_alphanumeric(), "-")
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        stem.replace(|c: char| !c.is_alphanumeric(), "-")
     };
-    let link = options
-        .html
-        .as_ref()
-        .map(|html| format!("{}-runs/{number}-{}.html", plain(html), plain(story.as_ref())));
-    let page =
-        options.html.as_ref().zip(link.as_ref()).map(|(html, link)| html.with_file_name(link));
-    let reproduce = format!("scenarios {}", reproduce::join(&words));
-    let played =
+    let (html, name) = (options.html.as_deref(), plain(Path::new(story)));
+    let link = html.map(|html| format!("{}-runs/{number}-{name}.html", plain(html)));
+    let page = html.zip(link.as_ref()).map(|(html, link)| html.with_file_name(link));
+    let reproduce = format!("scenarios {}", reproduce::join(&args));
+    let scored =
         ScoredRun { story: story.to_owned(), seed, reproduce, page: link, ..ScoredRun::default() };
-    PlannedRun { card, words, page, played }
+    PlannedRun { card, args, page, scored }
 }
 
 async fn execute_runs(
@@ -181,53 +163,46 @@ async fn execute_runs(
     let mut ending = std::pin::pin!(one_by_one.map(execute_run).buffer_unordered(jobs));
     while left > 0 && stop_signal::received().is_none() {
         let Ok(Some(ended)) = timeout(SIGNAL_POLL_INTERVAL, ending.next()).await else { continue };
-        let (index, played) = ended?;
+        let (index, scored) = ended?;
         let card = &mut cards[index];
         // Ctrl-C also kills the runs, so discard this result.
         if stop_signal::received().is_some() {
             break;
         }
         // An operator that fails to start will fail for the next scenario too.
-        if let Some(why) = played
-            .not_judged
-            .as_ref()
-            .filter(|it| card.runs.is_empty() && it.starts_with("error: "))
-        {
+        let error = scored.not_judged.as_ref().filter(|it| it.starts_with("error: "));
+        if let Some(why) = error.filter(|_| card.runs.is_empty()) {
             return Err(CommandError::Cannot(why.clone()));
         }
         left -= 1;
-        eprintln!(
-            "{left:>4} to go  {}, {}: {}",
-            card.operator,
-            played.story,
-            output::card::summarize_run(&played)
-        );
-        card.runs.push(played);
+        let summary = summarize_run(&scored);
+        eprintln!("{left:>4} to go  {}, {}: {summary}", card.operator, scored.story);
+        card.runs.push(scored);
         card.runs.sort_by_key(|run| (run.story.clone(), run.seed));
         write_html_page(options, cards, left)?;
     }
     Ok(())
 }
 
-async fn execute_run(
-    PlannedRun { card, words, page, played }: PlannedRun,
-) -> Result<(usize, ScoredRun), CommandError> {
+async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun), CommandError> {
+    let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
-    command.args(words).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
+    command.args(args).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
     command.env(stop_signal::EXIT_WITH_PARENT_ENV, "1");
     if let Some(page) = page {
         command.arg("--html").arg(page);
     }
     let output = command.output().await.map_err(spawn_error)?;
     if let Ok(document) = serde_json::from_slice::<Value>(&output.stdout) {
-        return Ok((card, played.with_report(&document["runs"][0])));
+        return Ok((card, scored.with_report(&document["runs"][0])));
     }
-    let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     if output.status.code() == Some(EXIT_BAD_INPUT.into()) {
-        return Err(CommandError::BadInput(said));
+        return Err(CommandError::BadInput(stderr));
     }
-    let why = if said.is_empty() { format!("the run ended with {}", output.status) } else { said };
-    Ok((card, ScoredRun { not_judged: Some(why), page: None, ..played }))
+    let why =
+        if stderr.is_empty() { format!("the run ended with {}", output.status) } else { stderr };
+    Ok((card, ScoredRun { not_judged: Some(why), page: None, ..scored }))
 }
 
 fn write_html_page(
@@ -235,21 +210,14 @@ fn write_html_page(
     cards: &[ScoreCard],
     left: usize,
 ) -> Result<(), CommandError> {
-    let page = |path| {
-        write_output_file(
-            "page",
-            path,
-            &output::card::render_html(cards, &describe_setup(options, left)),
-        )
-    };
-    options.html.as_deref().map_or(Ok(()), page)
+    let Some(path) = &options.html else { return Ok(()) };
+    write_output_file("page", path, &render_html(cards, &describe_setup(options, left)))
 }
 
 fn describe_setup(options: &cli::Card, left: usize) -> String {
-    let seeds = if options.seeds == 1 {
-        "seed 1".to_owned()
-    } else {
-        format!("seeds 1 to {}", options.seeds)
+    let seeds = match options.seeds {
+        1 => "seed 1".to_owned(),
+        last => format!("seeds 1 to {last}"),
     };
     let unfinished =
         if left == 0 { String::new() } else { format!("; incomplete: {left} runs remaining") };

@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use super::{CommandError, fuzz, run, save_report};
+use super::{CommandError, bad_input, fuzz, run, save_report};
 use crate::{
     cli::{Ci, Cli, Command, Fuzz, Run, output::summary},
     fuzz::shard::{SuiteResult, result_file},
@@ -19,7 +19,7 @@ use crate::{
 const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
 
 pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
-    let (scenarios, stories) = subcommand_options(options)?;
+    let (scenarios, campaign_options) = subcommand_options(options)?;
     remove_old_result(options)?;
     let reports = run::run_scenarios(&scenarios)?;
     let counted = reports.iter().map(crate::report::Report::effective_verdict);
@@ -29,7 +29,7 @@ pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
         folder: options.out.clone(),
         suite: Some(SuiteResult::from_reports(&reports)),
     };
-    let campaign = fuzz::run_campaign(&stories, role)?;
+    let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_summary(&options.out, &page)?;
     println!("the reports are in {}: start with summary.md", options.out.display());
@@ -45,10 +45,9 @@ pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
 fn remove_old_result(options: &Ci) -> Result<(), CommandError> {
     let path = result_file(&options.out, options.shard);
     match fs::remove_file(&path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(CommandError::BadInput(format!(
-            "error: failed to remove {}: {error}",
-            path.display()
-        ))),
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(bad_input(format!("failed to remove {}: {error}", path.display())))
+        }
         _ => Ok(()),
     }
 }
@@ -56,8 +55,8 @@ fn remove_old_result(options: &Ci) -> Result<(), CommandError> {
 /// Writes `summary.md`, and appends it to the job summary when running on GitHub Actions.
 pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandError> {
     save_report(&folder.join("summary.md"), page)?;
-    if let Some(forge) = std::env::var_os(JOB_SUMMARY_ENV).filter(|path| !path.is_empty()) {
-        append_job_summary(Path::new(&forge), page);
+    if let Some(path) = std::env::var_os(JOB_SUMMARY_ENV).filter(|path| !path.is_empty()) {
+        append_job_summary(Path::new(&path), page);
     }
     Ok(())
 }
@@ -66,17 +65,16 @@ pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandEr
 fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
     let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
-    let mut run =
-        vec!["run".to_owned(), "--strict".to_owned(), "--shard".to_owned(), shard.clone()];
-    run.extend(["--junit".to_owned(), file("scenarios.xml")]);
-    run.extend(["--html".to_owned(), file("scenarios.html")]);
+    let (junit, html) = (file("scenarios.xml"), file("scenarios.html"));
+    let run = ["run", "--strict", "--shard", &shard, "--junit", &junit, "--html", &html];
+    let mut run = run.map(str::to_owned).to_vec();
     run.extend([format!("--jobs={}", options.jobs), format!("--timeout={}", options.timeout)]);
     match &options.scenarios[..] {
         [] => run.push("*".to_owned()),
         named => run.extend(named.iter().cloned()),
     }
-    let others = fuzz::skipped_scenario_files(&options.out.join("found"));
-    run.extend(others.iter().map(|path| path.to_string_lossy().into_owned()));
+    let skipped = fuzz::skipped_scenario_files(&options.out.join("found"));
+    run.extend(skipped.iter().map(|path| path.to_string_lossy().into_owned()));
     let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
     let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());
     let more = [
@@ -93,23 +91,21 @@ fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
             let Ci { no_shrink, require_coverage, generator, .. } = *options;
             Ok((run, Fuzz { no_shrink, require_coverage, generator, ..fuzz }))
         }
-        _ => Err(CommandError::BadInput(
-            "error: internal error: `ci` did not expand to `run` and `fuzz`".to_owned(),
-        )),
+        _ => Err(bad_input("internal error: `ci` did not expand to `run` and `fuzz`")),
     }
 }
 
-pub(super) fn parse_command(words: Vec<String>) -> Result<Command, CommandError> {
+pub(super) fn parse_command(args: Vec<String>) -> Result<Command, CommandError> {
     use clap::Parser;
-    let words = std::iter::once("scenarios".to_owned()).chain(words);
-    let parsed = Cli::try_parse_from(words).map(|cli| cli.command);
+    let args = std::iter::once("scenarios".to_owned()).chain(args);
+    let parsed = Cli::try_parse_from(args).map(|cli| cli.command);
     parsed.map_err(|error| CommandError::BadInput(error.render().to_string()))
 }
 
 /// Appends `page` to the GitHub job summary. A failure is only logged, because `summary.md` has the same text.
-fn append_job_summary(forge: &Path, page: &str) {
-    let opened = OpenOptions::new().append(true).create(true).open(forge);
+fn append_job_summary(path: &Path, page: &str) {
+    let opened = OpenOptions::new().append(true).create(true).open(path);
     if let Err(error) = opened.and_then(|mut file| file.write_all(page.as_bytes())) {
-        eprintln!("failed to write the summary to {}: {error}", forge.display());
+        eprintln!("failed to write the summary to {}: {error}", path.display());
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{CommandError, soak::journal};
+use super::{CommandError, bad_input, soak::journal};
 use crate::{cli::Compare, report::Verdict};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
@@ -22,16 +22,16 @@ struct SoakRun {
 }
 
 const TABLE_ROWS: [TableRow; 10] = [
-    ("begun", |life| format_value(&life.begin["at"])),
-    ("seed", |life| format_value(&life.begin["seed"])),
-    ("etcd", |life| format_value(&life.begin["etcd_version"])),
-    ("simulated days", |life| format!("{:.1}", life.simulated_days())),
-    ("wall-clock seconds per day", |life| life.format_per_day("/wall_s")),
-    ("faults per day", |life| life.format_per_day("/faults")),
-    ("writes per day", |life| life.format_per_day("/clients/acknowledged")),
-    ("longest stall, s", |life| life.format_scaled("/longest_stall_ms", 1_000.0)),
-    ("memory, MiB", |life| life.format_scaled("/resident_kib", 1_024.0)),
-    ("verdict", |life| format_value(&life.verdict["verdict"])),
+    ("begun", |soak| format_value(&soak.begin["at"])),
+    ("seed", |soak| format_value(&soak.begin["seed"])),
+    ("etcd", |soak| format_value(&soak.begin["etcd_version"])),
+    ("simulated days", |soak| format!("{:.1}", soak.simulated_days())),
+    ("wall-clock seconds per day", |soak| soak.format_per_day("/wall_s")),
+    ("faults per day", |soak| soak.format_per_day("/faults")),
+    ("writes per day", |soak| soak.format_per_day("/clients/acknowledged")),
+    ("longest stall, s", |soak| soak.format_scaled("/longest_stall_ms", 1_000.0)),
+    ("memory, MiB", |soak| soak.format_scaled("/resident_kib", 1_024.0)),
+    ("verdict", |soak| format_value(&soak.verdict["verdict"])),
 ];
 
 pub(super) fn compare_soak_runs(options: &Compare) -> Result<Verdict, CommandError> {
@@ -51,25 +51,25 @@ pub(super) fn compare_soak_runs(options: &Compare) -> Result<Verdict, CommandErr
 
 impl SoakRun {
     fn read(folder: &Path) -> Result<Self, CommandError> {
-        let refuse = |why: String| {
+        let read_error = |why: String| {
             let folder = folder.display();
-            CommandError::BadInput(format!(
-                "error: failed to read the soak in {folder}: {why}\n  give the folders of two runs \
+            bad_input(format!(
+                "failed to read the soak in {folder}: {why}\n  give the folders of two runs \
                  of `scenarios soak --out FOLDER`"
             ))
         };
-        let lines = journal::read_log(folder).map_err(|error| refuse(error.to_string()))?;
-        let begun = lines.iter().rposition(|line| line["what"] == "begin");
-        let life =
-            &lines[begun.ok_or_else(|| refuse("no soak run was started there".to_owned()))?..];
+        let lines = journal::read_log(folder).map_err(|error| read_error(error.to_string()))?;
+        let start = lines.iter().rposition(|line| line["what"] == "begin");
+        let start = start.ok_or_else(|| read_error("no soak run was started there".to_owned()))?;
+        let soak = &lines[start..];
         let last = |of: &[&str]| {
-            let mut found = life.iter().filter(|line| of.iter().any(|what| line["what"] == *what));
+            let mut found = soak.iter().filter(|line| of.iter().any(|what| line["what"] == *what));
             found.next_back().cloned()
         };
         let report = last(&["report", "end"]);
-        let report = report.ok_or_else(|| refuse("there is no report yet".to_owned()))?;
+        let report = report.ok_or_else(|| read_error("there is no report yet".to_owned()))?;
         let verdict = last(&["verdict"]).unwrap_or_default();
-        Ok(Self { begin: life[0].clone(), last: report, verdict })
+        Ok(Self { begin: soak[0].clone(), last: report, verdict })
     }
 
     fn simulated_days(&self) -> f64 {

@@ -4,14 +4,14 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
+    fs, io,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
 
 use serde_json::Value;
 
-use super::CommandError;
+use super::{CommandError, failed_to};
 use crate::{
     cli::{CheckDeterminism, output::progress::Progress},
     report::Verdict,
@@ -19,9 +19,8 @@ use crate::{
 };
 
 pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, CommandError> {
-    library::find(&options.scenario).map_err(|error| CommandError::BadInput(error.to_string()))?;
-    let folder = tempfile::tempdir()
-        .map_err(|error| command_error("create a directory for traces", &error))?;
+    library::find(&options.scenario)?;
+    let folder = tempfile::tempdir().map_err(io_error("create a directory for traces"))?;
     let mut progress = Progress::on_stderr();
     let mut seeds_by_hash: BTreeMap<String, u64> = BTreeMap::new();
     for seed in 1..=options.seeds {
@@ -49,8 +48,8 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
     Ok(Verdict::Pass)
 }
 
-fn command_error(doing: &str, error: &dyn std::error::Error) -> CommandError {
-    CommandError::Cannot(format!("error: failed to {doing}: {error}"))
+fn io_error(doing: &'static str) -> impl FnOnce(io::Error) -> CommandError {
+    move |error| failed_to(format!("{doing}: {error}"))
 }
 
 /// Runs `seed` in two concurrent processes and returns their trace hashes.
@@ -65,9 +64,7 @@ fn run_twice(
 }
 
 fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
-    let program =
-        std::env::current_exe().map_err(|error| command_error("find this program", &error))?;
-    Command::new(program)
+    Command::new(std::env::current_exe().map_err(io_error("find this program"))?)
         .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
         .arg("--trace")
         .arg(trace)
@@ -75,21 +72,17 @@ fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandEr
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit())
         .spawn()
-        .map_err(|error| command_error("start a run", &error))
+        .map_err(io_error("start a run"))
 }
 
 /// Waits for a run and returns its trace hash. A failed run has one too: failing the same way twice is deterministic.
 fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
-    let output =
-        child.wait_with_output().map_err(|error| command_error("read a run's output", &error))?;
+    let output = child.wait_with_output().map_err(io_error("read a run's output"))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("it printed no report");
-        CommandError::Cannot(format!(
-            "error: failed to get a trace of seed {seed}: {}: {reason}",
-            output.status
-        ))
+        failed_to(format!("get a trace of seed {seed}: {}: {reason}", output.status))
     })
 }
 

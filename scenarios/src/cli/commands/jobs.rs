@@ -4,28 +4,28 @@ use std::{collections::BTreeMap, sync::mpsc, thread};
 
 use parking_lot::Mutex;
 
-/// Runs `work` for every task on `jobs` threads and passes the results to `hear` in task order. Stops early if `hear`
-/// fails.
+/// Runs `work` for every task on `jobs` threads and passes the results to `on_result` in task order, until it fails.
 pub(super) fn run_parallel_ordered<T: Sync, R: Send, E>(
     tasks: &[T],
     jobs: u32,
     work: impl Fn(&T) -> R + Sync,
-    mut hear: impl FnMut(R) -> Result<(), E>,
+    mut on_result: impl FnMut(R) -> Result<(), E>,
 ) -> Result<(), E> {
     let left = Mutex::new(tasks.iter().enumerate());
     let (take, work) = (|| left.lock().next(), &work);
     thread::scope(|scope| {
-        let (told, heard) = mpsc::channel();
-        for told in vec![told; jobs as usize] {
+        let (sender, receiver) = mpsc::channel();
+        for sender in vec![sender; jobs as usize] {
             scope.spawn(move || {
-                std::iter::from_fn(take).all(|(index, task)| told.send((index, work(task))).is_ok())
+                std::iter::from_fn(take)
+                    .all(|(index, task)| sender.send((index, work(task))).is_ok())
             });
         }
         let (mut early, mut next) = (BTreeMap::new(), 0);
-        for (index, outcome) in heard {
+        for (index, outcome) in receiver {
             early.insert(index, outcome);
             while let Some(outcome) = early.remove(&next) {
-                hear(outcome)?;
+                on_result(outcome)?;
                 next += 1;
             }
         }

@@ -2,20 +2,14 @@
 
 use serde_json::json;
 
-use super::CommandError;
+use super::{CommandError, load_scenarios};
 use crate::{
     cli::{List, output::color::Colorizer},
     scenario::{library, library::NamedScenario},
 };
 
 pub(super) fn list_scenarios(options: &List) -> Result<(), CommandError> {
-    let found = if options.scenarios.is_empty() {
-        library::all_built_in()
-    } else {
-        let named = options.scenarios.iter().map(|argument| library::find_matching(argument));
-        named.collect::<Result<Vec<_>, _>>().map(|found| found.concat())
-    };
-    let entries = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let entries = load_scenarios(&options.scenarios)?;
     if options.json {
         let documents: Vec<_> = entries.iter().map(entry_to_json).collect();
         println!("{:#}", json!({ "scenarios": documents }));

@@ -23,8 +23,10 @@ mod sweep;
 mod timeout;
 
 use std::{
-    fs, io,
-    io::Write,
+    fmt::Display,
+    fs,
+    io::{self, Write},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -33,7 +35,10 @@ use super::output::color::Colorizer;
 use crate::{
     cli::{Cli, Command},
     report::{EXIT_BAD_INPUT, Verdict},
-    scenario::sentence::{FileSection, format_pattern, sentences},
+    scenario::{
+        library::{self, LoadError, NamedScenario},
+        sentence::{FileSection, format_pattern, sentences},
+    },
     stop_signal::StopSignal,
 };
 
@@ -64,16 +69,39 @@ impl CommandError {
     }
 }
 
-/// Writes `text` to `path` atomically, creating parent directories. An interrupted write leaves the old contents
-/// intact.
+impl From<LoadError> for CommandError {
+    fn from(error: LoadError) -> Self {
+        Self::BadInput(error.to_string())
+    }
+}
+
+fn bad_input(why: impl Display) -> CommandError {
+    CommandError::BadInput(format!("error: {why}"))
+}
+
+fn failed_to(what: impl Display) -> CommandError {
+    CommandError::Cannot(format!("error: failed to {what}"))
+}
+
+/// Loads the scenarios that `names` select, or all built-in ones if there are no names.
+fn load_scenarios(names: &[String]) -> Result<Vec<NamedScenario>, LoadError> {
+    if names.is_empty() {
+        return library::all_built_in();
+    }
+    let found: Result<Vec<_>, _> = names.iter().map(|it| library::find_matching(it)).collect();
+    Ok(found?.concat())
+}
+
+/// Writes `text` to `path`, creating parent directories. An interrupted write leaves the old contents intact.
 fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     fs::create_dir_all(folder)?;
     if path.exists() && !path.is_file() {
         return fs::write(path, text); // A special file such as /dev/stdout.
     }
-    let mut file =
-        tempfile::Builder::new().permissions(default_file_permissions()).tempfile_in(folder)?;
+    // The permissions of an ordinary new file, before the umask is applied.
+    let permissions = fs::Permissions::from_mode(0o666);
+    let mut file = tempfile::Builder::new().permissions(permissions).tempfile_in(folder)?;
     file.write_all(text.as_bytes())?;
     file.persist(path)?;
     Ok(())
@@ -81,27 +109,20 @@ fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
 
 /// Like [`write_atomically`], with an error that names the file.
 fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
-    write_atomically(path, text).map_err(|error| {
-        CommandError::Cannot(format!("error: failed to write {}: {error}", path.display()))
-    })
+    write_atomically(path, text)
+        .map_err(|why| failed_to(format!("write {}: {why}", path.display())))
 }
 
-/// Returns a path at which saving `text` overwrites no different file: `wanted`, or the same name with `-2`, `-3` and
-/// so on.
-fn non_conflicting_path(wanted: &Path, text: &str) -> PathBuf {
-    let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
-    let (mut path, mut number) = (wanted.to_owned(), 1);
+/// Returns `preferred`, or the same name with `-2`, `-3` and so on, so that saving `text` overwrites no different file.
+fn non_conflicting_path(preferred: &Path, text: &str) -> PathBuf {
+    let stem = preferred.file_stem().unwrap_or_default().to_string_lossy();
+    let (mut path, mut number) = (preferred.to_owned(), 1);
     while path.symlink_metadata().is_ok() && !fs::read(&path).is_ok_and(|it| it == text.as_bytes())
     {
         number += 1;
-        path = wanted.with_file_name(format!("{stem}-{number}.scenario"));
+        path = preferred.with_file_name(format!("{stem}-{number}.scenario"));
     }
     path
-}
-
-/// Returns the permissions of an ordinary new file, before the umask is applied.
-fn default_file_permissions() -> fs::Permissions {
-    std::os::unix::fs::PermissionsExt::from_mode(0o666)
 }
 
 /// Runs the subcommand in `cli` and returns its exit code.
@@ -145,11 +166,9 @@ pub fn execute(cli: Cli) -> ExitCode {
 }
 
 fn print_language_reference() {
+    let in_header = "In the header, after comment lines (`# ...`) that describe the scenario:";
     let parts = [
-        (
-            FileSection::Heading,
-            "In the header, after comment lines (`# ...`) that describe the scenario:",
-        ),
+        (FileSection::Heading, in_header),
         (FileSection::Step, "In a step:"),
         (FileSection::End, "After `finally`:"),
     ];

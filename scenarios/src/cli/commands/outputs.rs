@@ -12,7 +12,7 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandError, write_atomically};
+use super::{CommandError, failed_to, write_atomically};
 use crate::{
     cli::{
         Run,
@@ -180,8 +180,7 @@ pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result
 }
 
 fn write_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
-    let path = path.display();
-    CommandError::Cannot(format!("error: failed to write --{option} {path}: {error}"))
+    failed_to(format!("write --{option} {}: {error}", path.display()))
 }
 
 #[cfg(test)]
@@ -190,14 +189,12 @@ mod tests {
 
     #[test]
     fn the_index_links_to_the_page_directory() {
-        let at = |path: &str| {
+        for (path, expected) in [
+            ("out/last.html", ["out/last.html", "out/last", "last/"]),
+            ("out/runs", ["out/runs/index.html", "out/runs", ""]),
+        ] {
             let HtmlPages { index, folder, link, .. } = HtmlPages::from_path(Path::new(path));
-            (index.display().to_string(), folder.display().to_string(), link)
-        };
-        let expected = |index: &str, folder: &str, link: &str| {
-            (index.to_owned(), folder.to_owned(), link.to_owned())
-        };
-        assert_eq!(at("out/last.html"), expected("out/last.html", "out/last", "last/"));
-        assert_eq!(at("out/runs"), expected("out/runs/index.html", "out/runs", ""));
+            assert_eq!([index.display().to_string(), folder.display().to_string(), link], expected);
+        }
     }
 }

@@ -14,11 +14,14 @@ use chaos::{
 use serde_json::json;
 use simulator::determinism::wall_time;
 
-use super::CommandError;
+use super::{CommandError, bad_input, failed_to};
 use crate::{
     cli::Planted,
     fuzz::{
-        Attempt, failure::fault_count, generate, run_attempt, run_with_planted_bug, shrink::shrink,
+        Attempt,
+        failure::{fault_count, instruction_count},
+        generate, run_attempt, run_with_planted_bug,
+        shrink::shrink,
     },
     report::Verdict,
     scenario::{Scenario, library, library::NamedScenario},
@@ -42,11 +45,11 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
     let walk = library::find("walk-1-3-5-3-1");
     let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
     let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
-    let mut good =
+    let mut search =
         BugSearch { walk: walk.scenario, files, kinds: Fault::kinds(), passes: BTreeMap::new() };
     let mut scores = Vec::new();
-    for plant in chosen {
-        let score = good.search_for_bug(plant, options);
+    for bug in chosen {
+        let score = search.search_for_bug(bug, options);
         if !options.json {
             println!("{}", score.summary_line());
         }
@@ -55,10 +58,8 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
             // Write the score card after each bug, so that an interrupted search keeps its results.
             let page =
                 card::render_markdown(&scores, PLANTED_BUGS.len(), &card_command_line(options));
-            fs::write(path, page).map_err(|error| {
-                let path = path.display();
-                CommandError::Cannot(format!("error: failed to write --card {path}: {error}"))
-            })?;
+            fs::write(path, page)
+                .map_err(|why| failed_to(format!("write --card {}: {why}", path.display())))?;
         }
     }
     print_summary(options, &scores);
@@ -69,26 +70,23 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
 /// Whether the options ask to search for bugs rather than just list them.
 fn is_search_requested(options: &Planted) -> bool {
     let Planted { names, run, seeds, shard, card, json } = options;
-    let is_said = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
-    *run || is_said || *json
+    let has_options = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
+    *run || has_options || *json
 }
 
 fn list_bugs() {
-    let width = PLANTED_BUGS.iter().map(|plant| plant.name.len()).max().unwrap_or_default();
-    for plant in PLANTED_BUGS.iter() {
-        println!("{:<width$}  {}", plant.name, plant.story);
+    let width = PLANTED_BUGS.iter().map(|bug| bug.name.len()).max().unwrap_or_default();
+    for bug in PLANTED_BUGS.iter() {
+        println!("{:<width$}  {}", bug.name, bug.story);
     }
     println!("\nsee the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
     println!("search for all bugs: scenarios planted --run");
 }
 
 fn card_command_line(options: &Planted) -> String {
-    let card = options.card.iter().map(|path| path.display().to_string());
-    let card: String = card.collect();
-    format!(
-        "scenarios planted --seeds {} --card {card}",
-        options.seeds.unwrap_or(DEFAULT_SEED_COUNT)
-    )
+    let card: String = options.card.iter().map(|path| path.display().to_string()).collect();
+    let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
+    format!("scenarios planted --seeds {seeds} --card {card}")
 }
 
 fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandError> {
@@ -96,7 +94,7 @@ fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandE
         return Ok(options.shard.select(PLANTED_BUGS.iter()));
     }
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
-    Ok(options.shard.select(named.map_err(|why| CommandError::BadInput(format!("error: {why}")))?))
+    Ok(options.shard.select(named.map_err(bad_input)?))
 }
 
 /// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
@@ -131,27 +129,27 @@ impl BugSearch {
         }
     }
 
-    fn search_for_bug(&mut self, plant: &'static PlantedBug, options: &Planted) -> BugScore {
+    fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &Planted) -> BugScore {
         let began = wall_time();
-        let by_walk = self.try_detect(plant, 0);
+        let by_walk = self.try_detect(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
-            .find_map(|seed| self.try_detect(plant, seed));
+            .find_map(|seed| self.try_detect(bug, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let shown = self.try_detect(plant, FIRST_BUILT_IN_RUN + index as u64)?;
-            Some((self.files[index].name.clone(), shown))
+            let detection = self.try_detect(bug, FIRST_BUILT_IN_RUN + index as u64)?;
+            Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
         let seconds = (wall_time() - began).as_secs_f64();
-        let seeds = by_seed.as_ref().map(|shown| shown.seed);
+        let seeds = by_seed.as_ref().map(|detection| detection.seed);
         let found_by_walk = by_walk.is_some();
         // Prefer the scaling scenario: it has no faults, so it is already small.
-        let shown = by_walk.or(by_seed).or(by_file);
-        let smallest = shown.as_ref().map(|shown| shrink_detection(shown, plant));
-        let symptom = shown.map(|shown| shown.failed.symptom);
+        let detection = by_walk.or(by_seed).or(by_file);
+        let smallest = detection.as_ref().map(|detection| shrink_detection(detection, bug));
+        let symptom = detection.map(|detection| detection.failed.symptom);
         BugScore {
-            name: plant.name,
-            story: plant.story,
+            name: bug.name,
+            story: bug.story,
             by_walk: found_by_walk,
             file,
             seeds,
@@ -162,9 +160,9 @@ impl BugSearch {
         }
     }
 
-    fn try_detect(&mut self, plant: &'static PlantedBug, run: u64) -> Option<Detection> {
+    fn try_detect(&mut self, bug: &'static PlantedBug, run: u64) -> Option<Detection> {
         let (scenario, seed) = (self.scenario_for_run(run), seed_for_run(run));
-        let failed = run_with_planted_bug(&scenario, seed, Some(plant));
+        let failed = run_with_planted_bug(&scenario, seed, Some(bug));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
         let bad = has_failed && self.passes_without_bug(run, &scenario);
         bad.then_some(Detection { scenario, seed, failed })
@@ -180,18 +178,13 @@ fn seed_for_run(run: u64) -> u64 {
     if run < FIRST_BUILT_IN_RUN { run.max(1) } else { 1 }
 }
 
-fn shrink_detection(shown: &Detection, plant: &'static PlantedBug) -> Scenario {
-    let (seed, symptom) = (shown.seed, &shown.failed.symptom);
+fn shrink_detection(detection: &Detection, bug: &'static PlantedBug) -> Scenario {
+    let (seed, symptom) = (detection.seed, &detection.failed.symptom);
     let until = wall_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {
-        wall_time() < until && run_with_planted_bug(it, seed, Some(plant)).symptom == *symptom
+        wall_time() < until && run_with_planted_bug(it, seed, Some(bug)).symptom == *symptom
     };
-    shrink(&shown.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
-}
-
-fn instruction_count(scenario: &Scenario) -> usize {
-    let steps = scenario.steps.iter();
-    steps.map(|step| step.instructions.len()).sum()
+    shrink(&detection.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
 }
 
 fn print_summary(options: &Planted, scores: &[BugScore]) {

@@ -19,14 +19,14 @@ use crate::{
 pub(super) struct RunRecording {
     steps: Vec<StepReport>,
     step_began: Duration,
-    chronicle: RunLog,
+    log: RunLog,
 }
 
 impl RunRecording {
     /// Records `event` and returns it. Adds the wall-clock duration to a finished step, because the world's clock may
     /// be virtual.
     pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
-        self.chronicle.record_event(&event);
+        self.log.record_event(&event);
         match &mut event {
             RunEvent::Began { .. } => self.step_began = wall_time(),
             RunEvent::Ended(step) => {
@@ -72,8 +72,7 @@ impl RunRecording {
         }
     }
 
-    /// Renders the run's HTML report with its timeline.
     pub(super) fn render_page(&self, report: &Report, scenario: &Scenario) -> String {
-        render_html(report, scenario, &self.chronicle)
+        render_html(report, scenario, &self.log)
     }
 }

@@ -9,7 +9,7 @@ use chaos::text;
 use clap::Parser;
 use serde_json::Value;
 
-use super::{CommandError, run};
+use super::{CommandError, bad_input, run};
 use crate::{
     cli::{Cli, Command, Replay},
     report::{Verdict, reproduce},
@@ -25,16 +25,16 @@ struct RecordedRun {
 
 pub(super) fn replay(options: &Replay) -> Result<Verdict, CommandError> {
     let recorded = find_recorded_run(&options.what)?;
-    let mut wanted = parse_run_command(&recorded.line)?;
-    wanted.json |= options.json;
+    let mut run_options = parse_run_command(&recorded.line)?;
+    run_options.json |= options.json;
     if options.html.is_some() {
-        wanted.html.clone_from(&options.html);
+        run_options.html.clone_from(&options.html);
     }
-    if !wanted.json {
+    if !run_options.json {
         println!("{}", recorded.line);
     }
-    let reports = run::run_scenarios(&wanted)?;
-    let verdict = run::print_json_and_verdict(&wanted, &reports)?;
+    let reports = run::run_scenarios(&run_options)?;
+    let verdict = run::print_json_and_verdict(&run_options, &reports)?;
     let now = reports.first().and_then(|run| run.trace_hash.as_deref());
     match trace_mismatch_message(recorded.trace_hash.as_deref(), now) {
         Some(difference) => {
@@ -61,9 +61,8 @@ fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
     if !Path::new(what).is_file() {
         return find_in_text(what).ok_or_else(|| nothing_to_replay_error(what));
     }
-    let text = text::read_file(Path::new(what)).map_err(|error| {
-        CommandError::BadInput(format!("error: failed to read {what}: {error}"))
-    })?;
+    let text = text::read_file(Path::new(what))
+        .map_err(|error| bad_input(format!("failed to read {what}: {error}")))?;
     if parse(&text).is_ok() {
         // The scenario file contains its own seed.
         let words = ["scenarios", "run", what].map(str::to_owned);
@@ -75,8 +74,8 @@ fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
 }
 
 fn nothing_to_replay_error(what: &str) -> CommandError {
-    CommandError::BadInput(format!(
-        "error: there is nothing to replay in `{what}`\n  give the line that a run printed after \
+    bad_input(format!(
+        "there is nothing to replay in `{what}`\n  give the line that a run printed after \
          `reproduce:`, in quotes, or a file with the output or the JSON report of a run"
     ))
 }
@@ -155,10 +154,8 @@ fn is_run_command(line: &str) -> bool {
     matches!(&words[..], [program, command, _, ..] if program == "scenarios" && command == "run")
 }
 
-/// Parses a `scenarios run` command line into its options.
 pub(super) fn parse_run_command(line: &str) -> Result<crate::cli::Run, CommandError> {
-    let words = reproduce::split(line)
-        .map_err(|why| CommandError::BadInput(format!("error: {why}: {line}")))?;
+    let words = reproduce::split(line).map_err(|why| bad_input(format!("{why}: {line}")))?;
     match Cli::try_parse_from(words).map(|cli| cli.command) {
         Ok(Command::Run(options)) => Ok(options),
         Ok(_) => Err(nothing_to_replay_error(line)),
@@ -239,15 +236,12 @@ mod tests {
 
     #[test]
     fn a_trace_mismatch_is_reported_when_both_hashes_are_known() {
-        let told = trace_mismatch_message(Some("00ff"), Some("00fe")).expect("a difference");
-        assert!(told.contains("00ff") && told.contains("00fe"));
+        let message = trace_mismatch_message(Some("00ff"), Some("00fe")).expect("a difference");
+        assert!(message.contains("00ff") && message.contains("00fe"));
         assert_eq!(trace_mismatch_message(Some("00ff"), Some("00ff")), None);
         assert_eq!(trace_mismatch_message(None, Some("00ff")), None);
-        assert_eq!(
-            trace_mismatch_message(Some("00ff"), None),
-            None,
-            "a real-time world has no trace hash"
-        );
+        // A real-time world has no trace hash.
+        assert_eq!(trace_mismatch_message(Some("00ff"), None), None);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
 use simulator::determinism::wall_time;
 
 use super::{
-    CommandError, adapter_setup, jobs,
+    CommandError, adapter_setup, bad_input, failed_to, jobs, load_scenarios,
     outputs::{RunOutputs, write_output_file},
     recording::RunRecording,
     timeout,
@@ -42,9 +42,8 @@ pub(super) fn print_json_and_verdict(
     reports: &[Report],
 ) -> Result<Verdict, CommandError> {
     if options.json {
-        let document = json::render_json(reports).map_err(|error| {
-            CommandError::Cannot(format!("error: failed to write the report: {error}"))
-        })?;
+        let document = json::render_json(reports)
+            .map_err(|error| failed_to(format!("write the report: {error}")))?;
         println!("{document}");
     }
     Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.effective_verdict())))
@@ -52,17 +51,18 @@ pub(super) fn print_json_and_verdict(
 
 /// Runs every scenario and seed that the options select, and returns their reports.
 pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> {
-    let mut entries = load_scenarios(options)?;
+    let mut entries =
+        if options.all { library::all_built_in()? } else { load_scenarios(&options.scenarios)? };
     validate_options(options)?;
     let adapter = adapter_setup::adapter_for_run(options)?;
     let not_offered = adapter_setup::retain_supported(adapter.as_deref(), &mut entries)?;
-    let runs = select_shard(options, plan_runs(options, &entries)?);
+    let runs = options.shard.select(plan_runs(options, &entries)?);
     let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
         outputs.write_empty()?;
     }
-    let ground = adapter_setup::enter_world(options, adapter.as_ref())?;
+    let world = adapter_setup::enter_world(options, adapter.as_ref())?;
     not_offered.iter().for_each(|line| eprintln!("{line}"));
     let mut show: Box<dyn RunReporter> = if options.json {
         Box::new(json::ProgressReporter::default())
@@ -87,7 +87,7 @@ pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> 
         })?;
     } else {
         runs.iter().try_for_each(|planned| {
-            keep(execute_run(options, &ground, adapter.as_ref(), planned, &mut *show)?)
+            keep(execute_run(options, &world, adapter.as_ref(), planned, &mut *show)?)
         })?;
     }
     show.conclude(&reports);
@@ -137,28 +137,7 @@ pub(super) fn resolve_planted_bug(
 ) -> Result<Option<&'static PlantedBug>, CommandError> {
     let named = entry.scenario.run_as.planted.as_ref().filter(|_| given.is_none());
     let named = named.map(|name| PlantedBug::parse(name)).transpose();
-    let named =
-        named.map_err(|why| CommandError::BadInput(format!("error: {}: {why}", entry.name)));
-    Ok(given.or(named?))
-}
-
-/// Returns the runs that belong to this shard.
-fn select_shard<'a>(options: &Run, runs: Vec<PlannedRun<'a>>) -> Vec<PlannedRun<'a>> {
-    let (index, of) = (options.shard.index as usize, options.shard.of as usize);
-    runs.into_iter().skip(index).step_by(of).collect()
-}
-
-fn load_scenarios(options: &Run) -> Result<Vec<NamedScenario>, CommandError> {
-    let named = options.scenarios.iter();
-    let found = if options.all {
-        library::all_built_in()
-    } else {
-        named
-            .map(|it| library::find_matching(it))
-            .collect::<Result<Vec<_>, _>>()
-            .map(|it| it.concat())
-    };
-    found.map_err(|error| CommandError::BadInput(error.to_string()))
+    Ok(given.or(named.map_err(|why| bad_input(format!("{}: {why}", entry.name)))?))
 }
 
 /// Rejects incompatible combinations of options.
@@ -181,16 +160,13 @@ fn validate_options(options: &Run) -> Result<(), CommandError> {
         "`--world kube` keeps no trace: the requests in a real cluster cannot be recorded; \
          remove --trace"
     } else if !kube && options.any.adapter.is_none() && !options.kube.to_arguments().is_empty() {
-        let words = options.kube.to_arguments();
-        let or = if words[0] == "--operator" { " or --adapter" } else { "" };
-        return Err(CommandError::BadInput(format!(
-            "error: {} requires `--world kube`{or}",
-            words[0]
-        )));
+        let args = options.kube.to_arguments();
+        let or = if args[0] == "--operator" { " or --adapter" } else { "" };
+        return Err(bad_input(format!("{} requires `--world kube`{or}", args[0])));
     } else {
         return Ok(());
     };
-    Err(CommandError::BadInput(format!("error: {text}")))
+    Err(bad_input(text))
 }
 
 /// The report and recorded data of a finished run.
@@ -205,7 +181,7 @@ struct FinishedRun {
 
 fn execute_run(
     options: &Run,
-    ground: &PreparedWorld,
+    world: &PreparedWorld,
     adapter: Option<&Arc<Adapter>>,
     planned: &PlannedRun<'_>,
     show: &mut dyn RunReporter,
@@ -213,7 +189,7 @@ fn execute_run(
     let PlannedRun { entry, seed, planted } = *planned;
     let (mut scenario, left_out) =
         adapter_setup::adapt_scenario(options, adapter.map(|it| &**it), &entry.scenario)?;
-    let only = ground.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
     if let Some(version) = options.etcd_version.or(only) {
         scenario.cluster.version = version;
     }
@@ -228,10 +204,10 @@ fn execute_run(
     };
     let mut recording = RunRecording::default();
     let began = wall_time();
-    let mut tell = |event: RunEvent| show.event(&recording.record_event(event));
+    let mut on_event = |event: RunEvent| show.event(&recording.record_event(event));
     let ran = catch_unwind(AssertUnwindSafe(|| match options.timeout {
-        Some(limit) => timeout::run_with_timeout(limit, request, &mut tell),
-        None => ground.run(&request, &mut tell),
+        Some(limit) => timeout::run_with_timeout(limit, request, &mut on_event),
+        None => world.run(&request, &mut on_event),
     }));
     let wall = wall_time() - began;
     let mut ran = match ran {
@@ -252,8 +228,8 @@ fn execute_run(
 
 fn describe_run(options: &Run, planned: &PlannedRun<'_>, etcd_version: &str) -> RunParameters {
     let PlannedRun { entry, seed, planted } = *planned;
-    let mut words: Vec<String> = ["scenarios", "run", &entry.name].map(str::to_owned).into();
-    let mut option = |name: &str, value: String| words.extend([name.to_owned(), value]);
+    let mut args: Vec<String> = ["scenarios", "run", &entry.name].map(str::to_owned).into();
+    let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     option("--world", options.world.name().to_owned());
     option("--seed", seed.to_string());
     if let Some(version) = options.etcd_version {
@@ -262,19 +238,19 @@ fn describe_run(options: &Run, planned: &PlannedRun<'_>, etcd_version: &str) -> 
     if let Some(path) = &options.etcd {
         option("--etcd", path.display().to_string());
     }
-    if let Some(plant) = planted {
-        option("--planted", plant.name.to_owned());
+    if let Some(bug) = planted {
+        option("--planted", bug.name.to_owned());
     }
     if options.strict {
-        words.push("--strict".to_owned());
+        args.push("--strict".to_owned());
     }
-    words.extend(options.kube.to_arguments());
-    words.extend(options.any.to_args());
+    args.extend(options.kube.to_arguments());
+    args.extend(options.any.to_args());
     RunParameters {
         scenario: entry.name.clone(),
         world: options.world.name().to_owned(),
         seed,
         etcd_version: etcd_version.to_owned(),
-        reproduce: reproduce::join(&words),
+        reproduce: reproduce::join(&args),
     }
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{
-    CommandError,
+    CommandError, bad_input, failed_to,
     fuzz::worker_args,
     run::{resolve_planted_bug, resolve_seed},
     save_report,
@@ -26,14 +26,12 @@ use crate::{
 const ATTEMPTS_PER_PROGRESS_LINE: u32 = 5;
 
 pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
-    let found = library::find(&options.scenario);
-    let entry = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let entry = library::find(&options.scenario)?;
     let seed = resolve_seed(options.seed, &entry);
     let planted = resolve_planted_bug(options.planted, &entry)?;
     let failed = run_with_planted_bug(&entry.scenario, seed, planted);
     if failed.passed() {
-        let text = format!("error: {} passes with seed {seed}", entry.name);
-        return Err(CommandError::BadInput(text));
+        return Err(bad_input(format!("{} passes with seed {seed}", entry.name)));
     }
     eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
     eprintln!("shrinking for at most {}", options.lasting);
@@ -42,7 +40,7 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
     let time = options.lasting.duration();
     let limits = ShrinkLimits { tries: options.budget, time, run: Duration::MAX };
     let mut progress = Progress::on_stderr();
-    let mut tell = |tried: u32, smallest: &_| {
+    let mut on_progress = |tried: u32, smallest: &_| {
         let line =
             format!("{tried} smaller scenarios tried, {} faults left", fault_count(smallest));
         progress.show(&line);
@@ -51,11 +49,10 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
         }
     };
     let arguments = worker_args(planted);
-    let smallest = shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut tell);
+    let smallest =
+        shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut on_progress);
     progress.clear();
-    let smallest = smallest.map_err(|why| {
-        CommandError::Cannot(format!("error: failed to start a worker process: {why}"))
-    })?;
+    let smallest = smallest.map_err(|why| failed_to(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => {
             eprintln!("nothing to shrink: removing any line could make a correct operator fail too")

@@ -13,7 +13,7 @@ use chaos::{
 };
 use simulator::determinism::wall_time;
 
-use super::{CommandError, non_conflicting_path, save_report};
+use super::{CommandError, bad_input, non_conflicting_path, save_report};
 use crate::{
     cli::{
         Sweep,
@@ -27,58 +27,53 @@ use crate::{
 };
 
 pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
-    let found = library::find(&options.scenario);
-    let entry = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
-    let calm = run_attempt(&entry.scenario, options.seed);
-    if !calm.passed() {
-        let why = calm.reason.unwrap_or_default();
-        let text = format!("error: {} fails without any fault: {why}", entry.name);
-        return Err(CommandError::BadInput(text));
+    let entry = library::find(&options.scenario)?;
+    let baseline = run_attempt(&entry.scenario, options.seed);
+    if !baseline.passed() {
+        let why = baseline.reason.unwrap_or_default();
+        return Err(bad_input(format!("{} fails without any fault: {why}", entry.name)));
     }
-    let strikes = match &options.fault {
-        None => kills_around_each_write(calm.writes),
-        Some(text) => {
-            faults_at_intervals(text, options.every, Duration::from_millis(calm.world_ms))?
-        }
+    let took = Duration::from_millis(baseline.world_ms);
+    let scheduled_faults = match &options.fault {
+        None => kills_around_each_write(baseline.writes),
+        Some(text) => faults_at_intervals(text, options.every, took)?,
     };
-    if strikes.is_empty() {
-        let took = format_seconds(Duration::from_millis(calm.world_ms));
-        let text = format!(
-            "error: {} ends after {took}, before the first fault would be injected: choose a \
+    if scheduled_faults.is_empty() {
+        let took = format_seconds(took);
+        return Err(bad_input(format!(
+            "{} ends after {took}, before the first fault would be injected: choose a \
              shorter --every",
             entry.name
-        );
-        return Err(CommandError::BadInput(text));
+        )));
     }
-    let is_in_shard = |index: u64| index % options.shard.of == options.shard.index;
-    let share = strikes.into_iter().zip(0..).filter(|(_, index)| is_in_shard(*index));
-    let share: Vec<ScheduledFault> = share.map(|(fault, _)| fault).collect();
+    let share = options.shard.select(scheduled_faults);
     println!("{} runs of {}, seed {}", share.len(), entry.name, options.seed);
     let mut worst = Verdict::Pass;
     let mut failed = 0;
-    let (began, mut told) = (wall_time(), wall_time());
+    let (began, mut last_logged) = (wall_time(), wall_time());
     let mut progress = Progress::on_stderr();
-    for (index, strike) in share.iter().enumerate() {
-        let struck = insert_fault(&entry.scenario, *strike);
-        let attempt = run_attempt(&struck, options.seed);
+    for (index, scheduled) in share.iter().enumerate() {
+        let with_fault = insert_fault(&entry.scenario, *scheduled);
+        let attempt = run_attempt(&with_fault, options.seed);
         let mut more =
-            object_churn::churn_above_baseline(&calm.object_counts, &attempt.object_counts);
-        more.retain(|_| is_operator_or_api_fault(&strike.fault));
+            object_churn::churn_above_baseline(&baseline.object_counts, &attempt.object_counts);
+        more.retain(|_| is_operator_or_api_fault(&scheduled.fault));
         if !attempt.passed() || !more.is_empty() {
             failed += 1;
             worst = worst.worse(attempt.verdict());
             let reason = attempt.reason.as_deref().unwrap_or_default();
-            println!("{strike}\n  {}: {reason}", attempt.symptom.verdict);
+            println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
                 println!("  more often than in a fault-free run: {what}");
             }
-            println!("  reproduce: {}", save_failing_scenario(options, &entry, index, &struck)?);
+            let command = save_failing_scenario(options, &entry, index, &with_fault)?;
+            println!("  reproduce: {command}");
         }
         let line = format!("{} of {}, {failed} failed", index + 1, share.len());
         progress.show(&line);
-        if !progress.is_visible() && (wall_time() - told).as_secs() >= 30 {
-            told = wall_time();
+        if !progress.is_visible() && (wall_time() - last_logged).as_secs() >= 30 {
+            last_logged = wall_time();
             eprintln!("{line}");
         }
     }
@@ -96,13 +91,13 @@ fn is_operator_or_api_fault(fault: &Fault) -> bool {
 /// Returns faults that kill the operator before and after each of its first `writes` writes.
 fn kills_around_each_write(writes: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(writes).unwrap_or(u32::MAX);
-    let deaths: Vec<Fault> =
+    let kills: Vec<Fault> =
         Fault::kinds().into_iter().filter(|it| it.trigger_call().is_some()).collect();
-    let strikes = (1..=last).flat_map(|nth| {
-        let faults = deaths.iter().map(move |death| death.at(nth, OperatorCall::Write));
+    let scheduled_faults = (1..=last).flat_map(|nth| {
+        let faults = kills.iter().map(move |kill| kill.at(nth, OperatorCall::Write));
         faults.map(|fault| ScheduledFault { trigger: FaultTrigger::Now, fault })
     });
-    strikes.collect()
+    scheduled_faults.collect()
 }
 
 /// Parses the fault sentence `text` and schedules it at each multiple of `every` within `took`.
@@ -115,14 +110,12 @@ fn faults_at_intervals(
     let read = matching::parse_statement(&line, sentence::FileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
-        let text = format!("error: `{text}` is not a fault; see `scenarios language`");
-        return Err(CommandError::BadInput(text));
+        return Err(bad_input(format!("`{text}` is not a fault; see `scenarios language`")));
     };
     if trigger != FaultTrigger::Now {
-        let text = format!(
-            "error: the sweep chooses when to inject the fault: write `{fault}` without a trigger"
-        );
-        return Err(CommandError::BadInput(text));
+        return Err(bad_input(format!(
+            "the sweep chooses when to inject the fault: write `{fault}` without a trigger"
+        )));
     }
     let every = every.duration().as_millis();
     let times = (1..=took.as_millis() / every.max(1)).filter_map(|number| {
@@ -133,15 +126,15 @@ fn faults_at_intervals(
 }
 
 /// Returns `scenario` with the fault inserted at the start of its first step.
-fn insert_fault(scenario: &Scenario, strike: ScheduledFault) -> Scenario {
-    let mut struck = scenario.clone();
-    if let Some(step) = struck.steps.first_mut() {
+fn insert_fault(scenario: &Scenario, scheduled: ScheduledFault) -> Scenario {
+    let mut with_fault = scenario.clone();
+    if let Some(step) = with_fault.steps.first_mut() {
         // A fault that targets a member has to come after the cluster's creation.
-        let after = usize::from(strike.fault.target().is_some());
+        let after = usize::from(scheduled.fault.target().is_some());
         let at = after.min(step.instructions.len());
-        step.instructions.insert(at, Instruction::Do(Action::Strike(strike)));
+        step.instructions.insert(at, Instruction::Do(Action::Strike(scheduled)));
     }
-    struck
+    with_fault
 }
 
 fn save_failing_scenario(
@@ -167,8 +160,8 @@ mod tests {
 
     #[test]
     fn the_operator_is_killed_before_and_after_every_write() {
-        let strikes = kills_around_each_write(3);
-        let texts: Vec<String> = strikes.iter().map(ScheduledFault::to_string).collect();
+        let scheduled_faults = kills_around_each_write(3);
+        let texts: Vec<String> = scheduled_faults.iter().map(ScheduledFault::to_string).collect();
         assert_eq!(texts.len(), 6);
         assert_eq!(texts[0], "kill the operator before its next write");
         assert_eq!(texts[5], "kill the operator after its 3rd write");
@@ -177,10 +170,10 @@ mod tests {
     #[test]
     fn a_fault_is_scheduled_at_every_interval() {
         let (text, every) = ("silence the watches for 10s", Span::SECOND);
-        let strikes = faults_at_intervals(text, every, Duration::from_millis(3_500));
-        let strikes = strikes.unwrap_or_default();
-        assert_eq!(strikes.len(), 3);
-        assert_eq!(strikes[2].to_string(), "in 3s: silence the watches for 10s");
+        let scheduled_faults = faults_at_intervals(text, every, Duration::from_millis(3_500));
+        let scheduled_faults = scheduled_faults.unwrap_or_default();
+        assert_eq!(scheduled_faults.len(), 3);
+        assert_eq!(scheduled_faults[2].to_string(), "in 3s: silence the watches for 10s");
         assert!(faults_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
     }
 }

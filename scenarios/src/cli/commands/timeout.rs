@@ -23,23 +23,23 @@ use crate::{
 pub(super) fn run_with_timeout(
     limit: Span,
     request: RunRequest,
-    tell: EventSink<'_>,
+    on_event: EventSink<'_>,
 ) -> Result<RunResult, WorldSetupError> {
-    let (told, heard) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let running = thread::spawn(move || {
         // After a timeout, stop with `resume_unwind`: unlike `panic!`, it prints nothing.
         sim::run(&request, &mut |event| {
-            told.send(event).unwrap_or_else(|_| resume_unwind(Box::new(())))
+            sender.send(event).unwrap_or_else(|_| resume_unwind(Box::new(())))
         })
     });
     let (end, mut reached) = (wall_time() + limit.duration(), Duration::ZERO);
     while let Some(left) = end.checked_sub(wall_time()) {
-        match heard.recv_timeout(left) {
+        match receiver.recv_timeout(left) {
             Ok(event) => {
                 if let RunEvent::Looked(snapshot) = &event {
                     reached = snapshot.at;
                 }
-                tell(event);
+                on_event(event);
             }
             Err(RecvTimeoutError::Timeout) => break,
             Err(RecvTimeoutError::Disconnected) => {

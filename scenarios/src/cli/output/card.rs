@@ -14,8 +14,8 @@ pub fn summarize_run(run: &ScoredRun) -> String {
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => format!("{} s, but a fault was never injected", run.took_ms / 1000),
     };
-    let others = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
-    others.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
+    let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
+    failed.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
 }
 
 fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
@@ -58,10 +58,10 @@ pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
     let sums: String = headings
         .map(|(at, (heading, _))| row(heading, &|card| escape(&card.summary_rows()[at].1)))
         .collect();
-    let stories = cards
+    let scenarios = cards
         .iter()
         .flat_map(|it| it.runs.iter().map(|run| &run.story).chain(it.not_offered.keys()));
-    let stories: String = BTreeSet::from_iter(stories)
+    let scenarios: String = BTreeSet::from_iter(scenarios)
         .iter()
         .map(|story| row(story, &|card| render_cell(card, story)))
         .collect();
@@ -69,7 +69,7 @@ pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
          name=\"viewport\" content=\"width=device-width\">\n<title>Score \
          cards</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>Score \
-         cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{stories}</table>\n</body>\n</html>\n",
+         cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{scenarios}</table>\n</body>\n</html>\n",
         escape(setting)
     )
 }

@@ -5,7 +5,7 @@ use super::{
     progress::Progress, table::format_step_table,
 };
 use crate::{
-    report::{Report, RunParameters, StepReport, Verdict, run::RunEvent},
+    report::{Report, RunParameters, Verdict, run::RunEvent},
     scenario::Scenario,
 };
 
@@ -23,12 +23,8 @@ impl ConsoleReporter {
     /// Creates a reporter. With `brief`, it prints one line per passing run.
     #[must_use]
     pub fn new(brief: bool) -> Self {
-        Self {
-            paint: Colorizer::for_stdout(),
-            progress: Progress::on_stderr(),
-            brief,
-            quiet: false,
-        }
+        let (paint, progress) = (Colorizer::for_stdout(), Progress::on_stderr());
+        Self { paint, progress, brief, quiet: false }
     }
 
     /// Creates a reporter that prints only failures, runs that left something untested, and the verdict.
@@ -67,16 +63,15 @@ impl RunReporter for ConsoleReporter {
             | RunEvent::Episode(_)
             | RunEvent::Turned(_) => {}
             RunEvent::Began { title, .. } => {
-                let heading = self.paint.bold(title);
-                self.print_line(&format!("\n{heading}"));
+                self.print_line(&format!("\n{}", self.paint.bold(title)))
             }
-            RunEvent::Happened(moment) => {
-                let at = self.paint.dim(&format!("{:>10}", format_seconds(moment.at)));
-                self.print_line(&format!("{at}  {}", moment.what));
+            RunEvent::Happened(entry) => {
+                let at = self.paint.dim(&format!("{:>10}", format_seconds(entry.at)));
+                self.print_line(&format!("{at}  {}", entry.what));
             }
             RunEvent::Ended(step) => {
-                for line in failure_lines(step) {
-                    self.print_line(&self.paint.red(&line));
+                if let Some(reason) = &step.failed {
+                    self.print_line(&self.paint.red(&format!("    FAILED  {reason}")));
                 }
             }
         }
@@ -87,11 +82,8 @@ impl RunReporter for ConsoleReporter {
             return;
         }
         if self.brief && report.verdict == Verdict::Pass {
-            self.print_line(&format!(
-                "seed {:<6}  {}",
-                report.subject.seed,
-                self.verdict_line(report)
-            ));
+            let (seed, verdict) = (report.subject.seed, self.verdict_line(report));
+            self.print_line(&format!("seed {seed:<6}  {verdict}"));
             self.print_untested(report);
             return;
         }
@@ -100,8 +92,8 @@ impl RunReporter for ConsoleReporter {
             self.print_line(&format!("\n{scenario}, seed {seed}"));
             for step in &report.steps {
                 self.print_line(&format!("  {}", step.title));
-                for moment in &step.timeline {
-                    self.print_line(&format!("{:>10}  {}", format_seconds(moment.at), moment.what));
+                for entry in &step.timeline {
+                    self.print_line(&format!("{:>10}  {}", format_seconds(entry.at), entry.what));
                 }
             }
         }
@@ -177,10 +169,6 @@ impl ConsoleReporter {
             known.unwrap_or_default(),
         )
     }
-}
-
-fn failure_lines(step: &StepReport) -> Vec<String> {
-    step.failed.iter().map(|reason| format!("    FAILED  {reason}")).collect()
 }
 
 fn traffic_summary(report: &Report) -> Option<String> {

@@ -1,7 +1,7 @@
 //! Renders the Markdown page that lists each scenario and the result of its latest run. Only a passing run counts as
 //! reproduced.
 
-use std::{fmt::Write, time::Duration};
+use std::time::Duration;
 
 use super::{format_seconds, format_short_duration};
 use crate::{
@@ -37,10 +37,8 @@ pub fn render_markdown(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
             Some(_) => format!("[{0}](files/{0}.scenario)", subject.scenario),
             None => subject.scenario.clone(),
         };
-        // Writing to a String cannot fail.
-        let _ = writeln!(
-            page,
-            "| {name} | {} | {} | {} | {} | {} | {reproduced} | `{}` |",
+        page += &format!(
+            "| {name} | {} | {} | {} | {} | {} | {reproduced} | `{}` |\n",
             story.replace('|', "\\|"),
             subject.world,
             subject.etcd_version,

@@ -1,8 +1,6 @@
 //! Renders a self-contained HTML index of several runs. Failures come first, each with a link to its page and a command
 //! that reproduces it.
 
-use std::fmt::Write;
-
 use super::{
     campaign::{CampaignResult, findings},
     format_elapsed,
@@ -34,10 +32,8 @@ pub(crate) fn render_campaign_html(
         let name = render_link(&failure.name, failure.seed.and_then(&link).as_deref());
         let lines = std::iter::once(&failure.reason).chain(&failure.details);
         let lines: Vec<String> = lines.map(|line| escape(line)).collect();
-        // Writing to a String cannot fail.
-        let _ = writeln!(
-            html,
-            "<tr class=\"failed\"><td>{}</td><td>{name}<br>{}<br><code>{}</code></td><td></td></tr>",
+        html += &format!(
+            "<tr class=\"failed\"><td>{}</td><td>{name}<br>{}<br><code>{}</code></td><td></td></tr>\n",
             escape(&failure.verdict),
             lines.join("<br>"),
             escape(&failure.reproduce),
@@ -45,11 +41,8 @@ pub(crate) fn render_campaign_html(
     }
     html.push_str("</table>\n<ul>\n");
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let notes = campaign
-        .problems()
-        .into_iter()
-        .chain(known)
-        .chain(findings::coverage_lines(campaign.tally));
+    let coverage = findings::coverage_lines(campaign.tally);
+    let notes = campaign.problems().into_iter().chain(known).chain(coverage);
     html.extend(notes.map(|note| format!("<li>{}</li>\n", escape(&note))));
     html + "</ul>\n</body>\n</html>\n"
 }
@@ -78,10 +71,8 @@ fn write_row(html: &mut String, report: &Report, page: Option<&str>) {
     let why = report.reason.as_ref().map_or(String::new(), |reason| {
         format!("<br>{}<br><code>{}</code>", escape(reason), escape(&subject.reproduce))
     });
-    // Writing to a String cannot fail.
-    let _ = writeln!(
-        html,
-        "<tr class=\"{}\"><td>{}</td><td>{name}{why}</td><td>{}</td></tr>",
+    *html += &format!(
+        "<tr class=\"{}\"><td>{}</td><td>{name}{why}</td><td>{}</td></tr>\n",
         if report.verdict == Verdict::Pass { "" } else { "failed" },
         report.verdict,
         format_elapsed(report.took),

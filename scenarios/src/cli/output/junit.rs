@@ -2,12 +2,9 @@
 //!
 //! Invariants: a run that did not pass has exactly one failure, even if no step failed.
 
-use std::fmt::Write;
-
 use super::markup::escape;
-use crate::report::{Report, Verdict};
+use crate::report::{Report, RunParameters, Verdict};
 
-/// Renders the runs as JUnit XML.
 #[must_use]
 pub fn render_xml(runs: &[Report]) -> String {
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
@@ -20,10 +17,8 @@ pub fn render_xml(runs: &[Report]) -> String {
 
 fn write_test_suite(xml: &mut String, run: &Report) {
     let subject = &run.subject;
-    let name = format!(
-        "{} ({}, seed {}, etcd {})",
-        subject.scenario, subject.world, subject.seed, subject.etcd_version
-    );
+    let RunParameters { scenario, world, seed, etcd_version, .. } = subject;
+    let name = escape(&format!("{scenario} ({world}, seed {seed}, etcd {etcd_version})"));
     let mut cases = String::new();
     let mut verdict = (run.verdict != Verdict::Pass).then(|| {
         let reason = run.reason.as_deref().unwrap_or("unknown reason");
@@ -49,24 +44,18 @@ fn write_test_suite(xml: &mut String, run: &Report) {
             let class = escape(&subject.scenario);
             let head =
                 format!("    <testcase classname=\"{class}\" name=\"verdict\" time=\"0.000\">");
-            // Writing to a String cannot fail.
-            let _ = writeln!(cases, "{head}\n{skipped}    </testcase>");
+            cases += &format!("{head}\n{skipped}    </testcase>\n");
         }
         None => write_test_case(&mut cases, &subject.scenario, "verdict", 0.0, verdict.as_deref()),
     }
     let not_tested = run.untested_reasons();
     if !not_tested.is_empty() {
-        let lines = escape(&not_tested.join("\n"));
-        // Writing to a String cannot fail.
-        let _ = writeln!(cases, "    <system-out>{lines}</system-out>");
+        cases += &format!("    <system-out>{}</system-out>\n", escape(&not_tested.join("\n")));
     }
     let tests = run.steps.len() + 1;
     let time = run.wall.as_secs_f64();
-    // Writing to a String cannot fail.
-    let _ = write!(
-        xml,
-        "  <testsuite name=\"{}\" tests=\"{tests}\" failures=\"{failures}\" time=\"{time:.3}\">\n{cases}  </testsuite>\n",
-        escape(&name)
+    *xml += &format!(
+        "  <testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" time=\"{time:.3}\">\n{cases}  </testsuite>\n"
     );
 }
 
@@ -79,14 +68,12 @@ pub(super) fn write_test_case(
 ) {
     let (class, name) = (escape(class), escape(name));
     let head = format!("    <testcase classname=\"{class}\" name=\"{name}\" time=\"{time:.3}\"");
-    let _ = match failed {
-        None => writeln!(xml, "{head}/>"),
+    *xml += &match failed {
+        None => format!("{head}/>\n"),
         Some(why) => {
-            let first = escape(why.lines().next().unwrap_or_default());
-            let all = escape(why);
-            writeln!(
-                xml,
-                "{head}>\n      <failure message=\"{first}\">{all}</failure>\n    </testcase>"
+            let (first, all) = (escape(why.lines().next().unwrap_or_default()), escape(why));
+            format!(
+                "{head}>\n      <failure message=\"{first}\">{all}</failure>\n    </testcase>\n"
             )
         }
     };

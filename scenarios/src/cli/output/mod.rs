@@ -27,10 +27,8 @@ use crate::{
 pub trait RunReporter: Send {
     fn begin(&mut self, subject: &RunParameters, scenario: &Scenario);
 
-    /// Called for each event of the current run.
     fn event(&mut self, event: &RunEvent);
 
-    /// Called when a run ends.
     fn end(&mut self, report: &Report);
 
     /// Called once after all runs have ended.
@@ -79,9 +77,9 @@ mod tests {
 
     #[test]
     fn formats_long_durations_with_minutes_and_hours() {
-        let told = |millis| format_elapsed(Duration::from_millis(millis));
-        assert_eq!(told(12_340), "12.34 s");
-        assert_eq!(told(605_910), "10 min 5 s");
-        assert_eq!(told(3_602_250), "1 h 0 min 2 s");
+        let format = |millis| format_elapsed(Duration::from_millis(millis));
+        assert_eq!(format(12_340), "12.34 s");
+        assert_eq!(format(605_910), "10 min 5 s");
+        assert_eq!(format(3_602_250), "1 h 0 min 2 s");
     }
 }

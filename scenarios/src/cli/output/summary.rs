@@ -1,8 +1,6 @@
 //! Renders the Markdown summary that CI shows for a build. Every failure has its reason and a command that reproduces
 //! it.
 
-use std::fmt::Write;
-
 use super::campaign::{
     CampaignResult,
     findings::{self, FailureEntry},
@@ -50,16 +48,9 @@ fn known_failures_note(suite: &SuiteResult) -> String {
 
 fn render_failure(failure: &FailureEntry) -> String {
     let FailureEntry { name, verdict, reason, details, reproduce, .. } = failure;
-    let mut entry = format!(
-        "**{}**: {}: {}\n\n",
-        escape_markdown(name),
-        escape_markdown(verdict),
-        escape_markdown(reason)
-    );
-    for detail in details {
-        // Writing to a String cannot fail.
-        let _ = writeln!(entry, "> {}\n", escape_markdown(detail));
-    }
+    let [name, verdict, reason] = [name, verdict, reason].map(|it| escape_markdown(it));
+    let mut entry = format!("**{name}**: {verdict}: {reason}\n\n");
+    entry.extend(details.iter().map(|detail| format!("> {}\n\n", escape_markdown(detail))));
     entry + &code_block(reproduce)
 }
 

@@ -111,17 +111,14 @@ mod tests {
 
     #[test]
     fn aligns_columns_and_counts_writes_separately() {
-        let shown = format_step_table(
-            "sim",
-            &[sample_step("create", 2400, 10, 0), sample_step("grow to 3", 9870, 7, 2)],
-        );
+        let steps = [sample_step("create", 2400, 10, 0), sample_step("grow to 3", 9870, 7, 2)];
         let expected = [
             "  step        simulated    wall   API calls (writes)   etcd calls (changes)",
             "  create         2.40 s   12 ms               12 (2)                  3 (0)",
             "  grow to 3      9.87 s   12 ms                9 (2)                  5 (2)",
             "  all           12.27 s   24 ms               21 (4)                  8 (2)",
         ];
-        assert_eq!(shown, expected);
+        assert_eq!(format_step_table("sim", &steps), expected);
     }
 
     #[test]

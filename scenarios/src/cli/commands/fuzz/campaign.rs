@@ -12,14 +12,13 @@ use super::{
 use crate::{
     cli::{
         Fuzz,
-        commands::{CommandError, non_conflicting_path, save_report},
+        commands::{CommandError, bad_input, failed_to, non_conflicting_path, save_report},
         output::{campaign as show, progress::Progress},
     },
     fuzz::{
         Attempt,
         coverage::Coverage,
-        failure,
-        failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
+        failure::{self, FuzzFailure, fault_count, instruction_count, with_failure_header},
         group::KnownCause,
         shard::{MergeSummary, ShardState, SuiteResult},
         situations,
@@ -43,14 +42,14 @@ pub(super) struct Campaign<'a> {
     /// The scenario files that this command has written, by seed. It overwrites no other files.
     files: BTreeMap<u64, PathBuf>,
     pub(super) known: Vec<KnownCause>,
-    pub(super) remembered: SavedFailures,
+    pub(super) saved_failures: SavedFailures,
     pub(super) state: ShardState,
     pub(super) began: Duration,
     /// The wall-clock time spent on all seeds, once they have finished.
     pub(super) took: Option<Duration>,
     pub(super) progress: Progress,
     /// When the last progress line was logged.
-    told: Duration,
+    last_logged: Duration,
 }
 
 /// Whether a campaign runs seeds itself or merges the results of shards.
@@ -76,18 +75,16 @@ impl<'a> Campaign<'a> {
             texts: BTreeMap::new(),
             files: BTreeMap::new(),
             known: Vec::new(),
-            remembered: SavedFailures::load(&options.out),
+            saved_failures: SavedFailures::load(&options.out),
             state: ShardState::Running,
             began,
             took: None,
             progress: Progress::on_stderr(),
-            told: began,
+            last_logged: began,
         };
         let folder = options.out.display();
         fs::create_dir_all(&options.out).map_err(|error| {
-            CommandError::BadInput(format!(
-                "error: failed to create the directory {folder}: {error}"
-            ))
+            bad_input(format!("failed to create the directory {folder}: {error}"))
         })?;
         campaign.write_junit_report().map_err(CommandError::into_bad_input)?;
         campaign.save_shard_result().map_err(CommandError::into_bad_input)?;
@@ -101,8 +98,7 @@ impl<'a> Campaign<'a> {
 
     /// Returns this shard's tasks for the failures saved by earlier campaigns. They run before new seeds.
     pub(super) fn saved_failure_tasks(&self) -> Vec<Task> {
-        let (index, of) = (self.options.shard.index as usize, self.options.shard.of as usize);
-        self.remembered.tasks().into_iter().skip(index).step_by(of).collect()
+        self.options.shard.select(self.saved_failures.tasks())
     }
 
     /// Handles the results in `first`, then runs `tasks` until they or the time limit are exhausted.
@@ -112,11 +108,11 @@ impl<'a> Campaign<'a> {
         tasks: impl Iterator<Item = Task> + Send,
     ) -> Result<(), CommandError> {
         self.began = wall_time();
-        let mut goes_on = true;
-        for answer in first {
-            goes_on &= self.handle_result(answer)?;
+        let mut continues = true;
+        for result in first {
+            continues &= self.handle_result(result)?;
         }
-        let ran = if goes_on { self.run_tasks(tasks) } else { Ok(()) };
+        let ran = if continues { self.run_tasks(tasks) } else { Ok(()) };
         self.took = Some(wall_time() - self.began);
         self.progress.clear();
         ran?;
@@ -133,45 +129,42 @@ impl<'a> Campaign<'a> {
     }
 
     fn run_tasks(&mut self, tasks: impl Iterator<Item = Task> + Send) -> Result<(), CommandError> {
-        let (options, crew) = (self.options, self.worker_pool());
+        let (options, pool) = (self.options, self.worker_pool());
         let until = options.lasting.map(|span| self.began + span.duration());
         let is_over = || {
             let is_late = until.is_some_and(|until| wall_time() >= until);
             is_late || stop_signal::received().is_some()
         };
         // Skip seeds with a saved file: another build generates a different scenario, whose failure would replace it.
-        let kept = self.remembered.seeds();
+        let kept = self.saved_failures.seeds();
         let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
-        let mut heard = Ok(());
-        let ran = crew.run(tasks, is_over, |answer| match self.handle_result(answer) {
-            Ok(goes_on) => goes_on,
-            Err(error) => {
-                heard = Err(error);
-                false
-            }
+        let mut handled = Ok(true);
+        let ran = pool.run(tasks, is_over, |result| {
+            handled = self.handle_result(result);
+            matches!(handled, Ok(true))
         });
         ran.map_err(worker_spawn_error)?;
-        heard
+        handled.map(drop)
     }
 
     /// Records one run's result and returns whether the campaign should continue.
-    fn handle_result(&mut self, answer: TaskResult) -> Result<bool, CommandError> {
-        let passed = answer.attempt.passed();
-        if passed && answer.is_remembered {
-            let file = failure::scenario_path(&self.options.out, answer.attempt.seed);
+    fn handle_result(&mut self, result: TaskResult) -> Result<bool, CommandError> {
+        let passed = result.attempt.passed();
+        if passed && result.is_remembered {
+            let file = failure::scenario_path(&self.options.out, result.attempt.seed);
             self.progress.clear();
             eprintln!("{}: failed in an earlier campaign, but passes now", file.display());
             return Ok(true);
         }
-        self.tally.add(&answer.attempt);
-        self.tally.cpu_ms += answer.cpu_ms;
-        let is_new_failure = !passed && !self.count_if_known(&answer.attempt);
+        self.tally.add(&result.attempt);
+        self.tally.cpu_ms += result.cpu_ms;
+        let is_new_failure = !passed && !self.count_if_known(&result.attempt);
         if is_new_failure {
-            self.save_failure(answer)?;
+            self.save_failure(result)?;
         }
-        let wanted = self.options.seed_count().map(|it| it.div_ceil(self.options.shard.of));
+        let total = self.options.seed_count().map(|it| it.div_ceil(self.options.shard.of));
         let line = self.tally.progress_line(
-            wanted.map(|wanted| wanted + self.remembered.len() as u64),
+            total.map(|total| total + self.saved_failures.len() as u64),
             self.options.lasting.map(|it| it.duration()),
             wall_time() - self.began,
             self.options.jobs,
@@ -182,12 +175,12 @@ impl<'a> Campaign<'a> {
         Ok((!is_new_failure || self.options.keep_going) && !enough)
     }
 
-    fn save_failure(&mut self, answer: TaskResult) -> Result<(), CommandError> {
-        let seed = answer.attempt.seed;
+    fn save_failure(&mut self, result: TaskResult) -> Result<(), CommandError> {
+        let seed = result.attempt.seed;
         if self.found.iter().any(|found| found.attempt.seed == seed) {
             return Ok(()); // The saved file already has a smaller scenario.
         }
-        let saved = self.remembered.scenario(seed).filter(|_| answer.is_remembered).cloned();
+        let saved = self.saved_failures.scenario(seed).filter(|_| result.is_remembered).cloned();
         let is_saved = saved.is_some();
         let scenario = match saved {
             // Keep the file unchanged, including any manual edits.
@@ -196,11 +189,11 @@ impl<'a> Campaign<'a> {
                 saved
             }
             None => {
-                let made_up = self.generator.generate_scenario(seed);
+                let generated = self.generator.generate_scenario(seed);
                 let text =
-                    with_failure_header(&made_up, &answer.attempt, self.options.planted, false);
-                self.write_scenario(seed, text.to_string(), answer.page.as_deref())?;
-                made_up
+                    with_failure_header(&generated, &result.attempt, self.options.planted, false);
+                self.write_scenario(seed, text.to_string(), result.page.as_deref())?;
+                generated
             }
         };
         let file = self.scenario_path(seed);
@@ -210,7 +203,7 @@ impl<'a> Campaign<'a> {
             tried: 0,
             reproduce: failure::reproduce_command(&file, seed, self.options.planted),
             // The coverage is already counted in the tally.
-            attempt: Attempt { coverage: Coverage::default(), ..answer.attempt },
+            attempt: Attempt { coverage: Coverage::default(), ..result.attempt },
             lines: instruction_count(&scenario),
             is_saved,
             shrink_skipped: false,
@@ -262,19 +255,15 @@ impl<'a> Campaign<'a> {
         save_report(&file.with_extension("html"), &page.replace(&*usual, &actual))
     }
 
-    /// Returns the path of the scenario file for a failed seed.
     pub(super) fn scenario_path(&self, seed: u64) -> PathBuf {
-        self.files
-            .get(&seed)
-            .cloned()
-            .unwrap_or_else(|| failure::scenario_path(&self.options.out, seed))
+        let usual = || failure::scenario_path(&self.options.out, seed);
+        self.files.get(&seed).cloned().unwrap_or_else(usual)
     }
 
-    /// Parses the saved scenario of a failed seed.
     pub(super) fn saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
-            CommandError::Cannot(format!(
-                "error: failed to read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
+            failed_to(format!(
+                "read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
                  {seed} --seeds 1` to save it again"
             ))
         })
@@ -284,13 +273,15 @@ impl<'a> Campaign<'a> {
     pub(super) fn show_progress(&mut self, line: &str) {
         self.progress.show(line);
         let now = wall_time();
-        if !self.progress.is_visible() && (now - self.told).as_secs() >= self.options.tell_every_s {
-            self.told = now;
+        if !self.progress.is_visible()
+            && (now - self.last_logged).as_secs() >= self.options.tell_every_s
+        {
+            self.last_logged = now;
             eprintln!("{line}");
         }
     }
 }
 
 pub(super) fn worker_spawn_error(why: std::io::Error) -> CommandError {
-    CommandError::Cannot(format!("error: failed to start a worker process: {why}"))
+    failed_to(format!("start a worker process: {why}"))
 }

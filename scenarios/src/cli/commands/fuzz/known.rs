@@ -16,42 +16,38 @@ impl Campaign<'_> {
     /// Runs every file marked `known to fail`, regardless of the shard, and records its cause. Returns a failure for
     /// each of this shard's files that no longer fails.
     pub(super) fn learn_known_causes(&mut self) -> Result<Vec<TaskResult>, CommandError> {
-        let tasks = self.remembered.known.iter().map(|file| file.task.clone());
-        let mut answers = Vec::new();
-        let collect = |answer| {
-            answers.push(answer);
+        let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
+        let mut results = Vec::new();
+        let collect = |result| {
+            results.push(result);
             true
         };
         self.worker_pool()
             .run(tasks, || stop_signal::received().is_some(), collect)
             .map_err(worker_spawn_error)?;
-        answers.sort_by_key(|answer| answer.tag);
+        results.sort_by_key(|result| result.tag);
         let (shard, mut failures) = (self.options.shard, Vec::new());
-        for answer in answers {
-            let saved = &self.remembered.known[answer.tag];
+        for result in results {
+            let saved = &self.saved_failures.known[result.tag];
             let (file, note) = (saved.path.display().to_string(), saved.note.clone());
             // Only a definite failure may suppress other runs with the same cause.
-            if Verdict::FAILED.contains(&answer.attempt.verdict()) {
+            let verdict = result.attempt.verdict();
+            if Verdict::FAILED.contains(&verdict) {
                 eprintln!("{file}: fails as expected: {note}");
-                self.add_known_cause(KnownCause {
-                    cause: answer.attempt.cause,
-                    file,
-                    note,
-                    seeds: vec![],
-                });
+                let cause = result.attempt.cause;
+                self.add_known_cause(KnownCause { cause, file, note, seeds: vec![] });
                 continue;
             }
             eprintln!(
-                "{file}: ignoring its `known to fail` mark, because its verdict is {}",
-                answer.attempt.verdict()
+                "{file}: ignoring its `known to fail` mark, because its verdict is {verdict}"
             );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
-            if !saved.is_renamed && answer.tag as u64 % shard.of == shard.index {
-                let attempt = match answer.attempt.passed() {
-                    true => unexpected_pass(answer.attempt, &file, &note),
-                    false => answer.attempt,
+            if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
+                let attempt = match result.attempt.passed() {
+                    true => unexpected_pass(result.attempt, &file, &note),
+                    false => result.attempt,
                 };
-                failures.push(TaskResult { attempt, ..answer });
+                failures.push(TaskResult { attempt, ..result });
             }
         }
         Ok(failures)

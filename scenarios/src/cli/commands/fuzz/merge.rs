@@ -13,12 +13,11 @@ use super::{
 use crate::{
     cli::{
         Command, Fuzz, Merge,
-        commands::{CommandError, ci, save_report},
+        commands::{CommandError, bad_input, ci, save_report},
         output::{campaign as show, index, summary},
     },
     fuzz::{
-        failure,
-        failure::FuzzFailure,
+        failure::{self, FuzzFailure},
         group::by_cause,
         shard::{MergeSummary, ShardResult, SuiteResult},
         worker::Task,
@@ -31,8 +30,7 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
     let shards = ShardSet::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
     let Some(first) = shards.first_result() else {
-        let text = format!("error: there is no result to merge:\n  {}", problems.join("\n  "));
-        return Err(CommandError::BadInput(text));
+        return Err(bad_input(format!("there is no result to merge:\n  {}", problems.join("\n  "))));
     };
     let (fuzz, count) = (campaign_options(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
@@ -57,11 +55,9 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
 
 /// Returns the `fuzz` options that the shards used, with the output options of the merge.
 fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandError> {
-    let words = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
-    let Command::Fuzz(shared) = ci::parse_command(words.collect())? else {
-        return Err(CommandError::BadInput(
-            "error: the result file does not come from a fuzzing campaign".to_owned(),
-        ));
+    let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
+    let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
+        return Err(bad_input("the result file does not come from a fuzzing campaign"));
     };
     Ok(Fuzz {
         out: merge.out.join("found"),
@@ -99,7 +95,7 @@ impl Campaign<'_> {
             let seed = example.attempt.seed;
             let scenario = self.saved_scenario(seed)?;
             // An existing saved file keeps its name and its comments.
-            if !example.is_saved || self.remembered.scenario(seed) != Some(&scenario) {
+            if !example.is_saved || self.saved_failures.scenario(seed) != Some(&scenario) {
                 self.write_scenario(seed, scenario.to_string(), None)?;
             }
             if let Some(page) = self.render_failure_page(&example, scenario.to_string())? {
@@ -136,9 +132,8 @@ impl Campaign<'_> {
 fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandError> {
     let shown = campaign.report_view();
     let link = |seed| {
-        let page = Path::new("found")
-            .join(campaign.scenario_path(seed).file_name()?)
-            .with_extension("html");
+        let scenario = campaign.scenario_path(seed);
+        let page = Path::new("found").join(scenario.file_name()?).with_extension("html");
         folder.join(&page).exists().then(|| page.to_string_lossy().into_owned())
     };
     save_report(&folder.join("index.html"), &index::render_campaign_html(&shown, link))?;

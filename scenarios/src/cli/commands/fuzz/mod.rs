@@ -21,7 +21,7 @@ pub(super) use saved_failures::skipped_scenario_files;
 pub(super) use worker::worker_args;
 
 use self::{campaign::Campaign, generator::ScenarioGenerator, reports::CampaignOutcome};
-use super::CommandError;
+use super::{CommandError, bad_input};
 use crate::{cli::Fuzz, fuzz::worker::Task, report::Verdict, stop_signal};
 
 pub(super) fn run_fuzz(options: &Fuzz) -> Result<Verdict, CommandError> {
@@ -49,14 +49,13 @@ pub(super) fn run_campaign(
     let mut campaign = Campaign::new(options, role)?;
     eprintln!("{}", crate::cli::output::campaign::campaign_name(options));
     let fixed = campaign.learn_known_causes()?;
-    let remembered = campaign.saved_failure_tasks();
-    campaign.run(fixed, remembered.into_iter().chain(shard_seeds(options).map(Task::from_seed)))?;
+    let saved = campaign.saved_failure_tasks();
+    campaign.run(fixed, saved.into_iter().chain(shard_seeds(options).map(Task::from_seed)))?;
     campaign.shrink_failures()?;
     campaign.finish()
 }
 
-/// Returns the randomly injectable fault kinds whose names match `only` (all if it is empty) and do not match
-/// `without`.
+/// Returns the randomly injectable fault kinds whose names match `only` (all if it is empty) but not `without`.
 pub(super) fn selected_fault_kinds(
     only: &[String],
     without: &[String],
@@ -74,26 +73,25 @@ fn filter_fault_kinds(
     let known: Vec<String> = all.iter().map(Fault::kind).collect();
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {
-            let text = format!(
-                "error: `{word}` matches none of the faults that can be injected randomly: {}",
+            return Err(bad_input(format!(
+                "`{word}` matches none of the faults that can be injected randomly: {}",
                 known.join(", ")
-            );
-            return Err(CommandError::BadInput(text));
+            )));
         }
     }
     let matches = |fault: &Fault, words: &[String]| {
         let kind = fault.kind();
         words.iter().any(|word| kind.contains(word.as_str()))
     };
-    let wanted =
+    let selected =
         |fault: &Fault| (only.is_empty() || matches(fault, only)) && !matches(fault, without);
-    Ok(all.into_iter().filter(wanted).collect())
+    Ok(all.into_iter().filter(selected).collect())
 }
 
 /// Returns the seeds that belong to this shard of the campaign.
 fn shard_seeds(options: &Fuzz) -> impl Iterator<Item = u64> + Send + use<> {
     let (index, of, first) = (options.shard.index, options.shard.of, options.seed);
-    let last = options.seed_count().map_or(u64::MAX, |wanted| first.saturating_add(wanted - 1));
+    let last = options.seed_count().map_or(u64::MAX, |count| first.saturating_add(count - 1));
     let next = move |seed: &u64| seed.checked_add(of).filter(|next| *next <= last);
     std::iter::successors(first.checked_add(index).filter(|it| *it <= last), next)
 }

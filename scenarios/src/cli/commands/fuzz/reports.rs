@@ -9,7 +9,7 @@ use super::{
 use crate::{
     cli::{
         Fuzz,
-        commands::{CommandError, save_report, write_atomically},
+        commands::{CommandError, failed_to, outputs::write_output_file, save_report},
         output::{campaign as show, summary},
     },
     fuzz::{
@@ -18,11 +18,9 @@ use crate::{
         shard::{ShardResult, ShardState, build_id, result_file},
     },
     report::Verdict,
-    stop_signal,
-    stop_signal::StopSignal,
+    stop_signal::{self, StopSignal},
 };
 
-/// The final outcome of a fuzzing campaign.
 pub(in crate::cli::commands) struct CampaignOutcome {
     pub(in crate::cli::commands) verdict: Verdict,
     pub(in crate::cli::commands) stopped: Option<StopSignal>,
@@ -46,10 +44,7 @@ impl Campaign<'_> {
     /// Writes the JUnit report with the results so far, if `--junit` is set.
     pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
-        write_atomically(path, &show::render_junit(&self.report_view())).map_err(|error| {
-            let path = path.display();
-            CommandError::Cannot(format!("error: failed to write --junit {path}: {error}"))
-        })
+        write_output_file("junit", path, &show::render_junit(&self.report_view()))
     }
 
     /// Writes the results so far to the shard's result file, for `scenarios merge`.
@@ -73,9 +68,8 @@ impl Campaign<'_> {
             known: self.known.clone(),
             suite: suite.clone(),
         };
-        let text = serde_json::to_string(&result).map_err(|error| {
-            CommandError::Cannot(format!("error: failed to encode the shard's result: {error}"))
-        })?;
+        let text = serde_json::to_string(&result)
+            .map_err(|error| failed_to(format!("encode the shard's result: {error}")))?;
         save_report(&result_file(folder, self.options.shard), &(text + "\n"))
     }
 
@@ -121,19 +115,17 @@ impl Campaign<'_> {
     }
 
     fn has_missed_a_goal(&self) -> bool {
+        let is_missed = |times| !self.tally.missing_targets(times).is_empty();
         self.state == ShardState::NothingTested
-            || self
-                .options
-                .until_reached
-                .is_some_and(|times| !self.tally.missing_targets(times).is_empty())
+            || self.options.until_reached.is_some_and(is_missed)
             || (self.options.require_coverage && !self.tally.coverage.is_complete())
     }
 }
 
 pub(super) fn current_build_id() -> Result<String, CommandError> {
     build_id().map_err(|error| {
-        CommandError::Cannot(format!(
-            "error: failed to read this program's executable to identify its build: {error}; make \
+        failed_to(format!(
+            "read this program's executable to identify its build: {error}; make \
              it readable, or build it with BUILD_COMMIT set"
         ))
     })
@@ -147,7 +139,7 @@ fn shared_options(options: &Fuzz) -> Vec<String> {
         options.lasting.map(|time| format!("--for={time}")),
         options.until_reached.map(|times| format!("--until-reached={times}")),
         options.require_coverage.then(|| "--require-coverage".to_owned()),
-        options.planted.map(|plant| format!("--planted={}", plant.name)),
+        options.planted.map(|bug| format!("--planted={}", bug.name)),
         Some(format!("--limit-s={}", options.limit_s)),
     ];
     given.into_iter().flatten().chain(ScenarioGenerator::command_line_args(options)).collect()

@@ -55,10 +55,9 @@ fn read_scenario(path: &Path) -> Option<Scenario> {
 }
 
 impl SavedFailures {
-    /// Loads the saved failures in `folder`. A `fuzz-SEED.scenario` file that cannot be parsed is skipped with a
-    /// warning.
+    /// Skips a `fuzz-SEED.scenario` file that cannot be parsed, with a warning.
     pub(super) fn load(folder: &Path) -> Self {
-        let mut remembered = Self::default();
+        let mut saved = Self::default();
         for path in scenario_files_in(folder).collect::<BTreeSet<_>>() {
             let named_seed = seed_from_file_name(&path);
             let Some(scenario) = read_scenario(&path) else {
@@ -69,14 +68,13 @@ impl SavedFailures {
             };
             if let Some(note) = scenario.run_as.known.clone() {
                 let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
-                let task =
-                    Task { tag: remembered.known.len(), ..saved_scenario_task(seed, &scenario) };
+                let task = Task { tag: saved.known.len(), ..saved_scenario_task(seed, &scenario) };
                 let is_renamed = named_seed.is_none();
-                remembered.known.push(KnownFailureFile { path, note, task, is_renamed });
+                saved.known.push(KnownFailureFile { path, note, task, is_renamed });
             }
-            remembered.by_seed.extend(named_seed.map(|seed| (seed, scenario)));
+            saved.by_seed.extend(named_seed.map(|seed| (seed, scenario)));
         }
-        remembered
+        saved
     }
 
     pub(super) fn len(&self) -> usize {
@@ -93,7 +91,6 @@ impl SavedFailures {
         unmarked.map(|(seed, scenario)| saved_scenario_task(*seed, scenario)).collect()
     }
 
-    /// Returns the saved scenario for `seed`, if there is one.
     pub(super) fn scenario(&self, seed: u64) -> Option<&Scenario> {
         self.by_seed.get(&seed)
     }

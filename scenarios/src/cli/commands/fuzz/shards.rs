@@ -87,9 +87,8 @@ impl ShardSet {
             return Err(ShardError::InvalidNumber { path, shard, count }.into());
         }
         if result.build != own {
-            return Err(
-                ShardError::OtherBuild { path, build: result.build, own: own.to_owned() }.into()
-            );
+            let (build, own) = (result.build, own.to_owned());
+            return Err(ShardError::OtherBuild { path, build, own }.into());
         }
         if let Some((first, other)) = self.results.values().next() {
             let (campaign, expected) = (describe_campaign(&result), describe_campaign(other));
@@ -164,7 +163,7 @@ fn result_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{ShardError::*, *};
 
     fn shard_result(shard: u64) -> ShardResult {
         ShardResult {
@@ -208,18 +207,14 @@ mod tests {
         assert!(matches!(&problems_with(&[])[..], [ShardError::Missing(shard)] if shard == "2/2"));
         let truncated = problems_with(&[second[..second.len() / 2].to_owned()]);
         assert!(matches!(truncated[..], [ShardError::Damaged { .. }, ShardError::Missing(_)]));
-        assert!(matches!(
-            problems_with(&[second.clone(), second])[..],
-            [ShardError::Duplicate { .. }]
-        ));
+        let twice = problems_with(&[second.clone(), second]);
+        assert!(matches!(twice[..], [Duplicate { .. }]));
     }
 
     #[test]
     fn a_shard_of_another_build_or_campaign_is_left_out() {
-        let other = problems_with(&[to_json(&ShardResult {
-            build: "theirs".to_owned(),
-            ..shard_result(2)
-        })]);
+        let other = ShardResult { build: "theirs".to_owned(), ..shard_result(2) };
+        let other = problems_with(&[to_json(&other)]);
         assert!(matches!(other[..], [ShardError::OtherBuild { .. }, ShardError::Missing(_)]));
         let options = vec!["--seed=9".to_owned()];
         for other in [
@@ -227,10 +222,7 @@ mod tests {
             ShardResult { shards: 3, ..shard_result(2) },
         ] {
             let other = problems_with(&[to_json(&other)]);
-            assert!(matches!(
-                other[..],
-                [ShardError::OtherCampaign { .. }, ShardError::Missing(_)]
-            ));
+            assert!(matches!(other[..], [OtherCampaign { .. }, Missing(_)]));
         }
     }
 
@@ -238,10 +230,7 @@ mod tests {
     fn a_shard_number_outside_the_campaign_is_rejected() {
         for (shard, shards) in [(1, 0), (0, 2), (3, 2)] {
             let found = problems_with(&[to_json(&ShardResult { shards, ..shard_result(shard) })]);
-            assert!(matches!(
-                found[..],
-                [ShardError::InvalidNumber { .. }, ShardError::Missing(_)]
-            ));
+            assert!(matches!(found[..], [InvalidNumber { .. }, Missing(_)]));
         }
     }
 
@@ -251,10 +240,8 @@ mod tests {
         let results = BTreeMap::from([(2, (PathBuf::new(), only))]);
         let mut shards = ShardSet { results, problems: Vec::new() };
         shards.check_completeness();
-        assert!(matches!(
-            shards.problems[..],
-            [ShardError::Missing(_), ShardError::MissingRange { first: 3, last: 100_000, .. }]
-        ));
+        let found = shards.problems;
+        assert!(matches!(found[..], [Missing(_), MissingRange { first: 3, last: 100_000, .. }]));
     }
 
     #[test]

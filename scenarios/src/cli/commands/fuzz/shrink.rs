@@ -82,27 +82,19 @@ impl Campaign<'_> {
         time: Duration,
     ) -> Result<SmallestFailure, CommandError> {
         let seed = found.attempt.seed;
-        let limits = ShrinkLimits {
-            tries: MAX_SHRINK_ATTEMPTS,
-            time,
-            run: Duration::from_secs(self.options.limit_s),
-        };
+        let run = Duration::from_secs(self.options.limit_s);
+        let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time, run };
         eprintln!("seed {seed}: shrinking for at most {}", format_short_duration(time));
         let saved = self.saved_scenario(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
         let arguments = campaign_worker_args(self.options);
-        let smallest = shrink_with_limits(
-            &scenario,
-            &found.attempt,
-            &limits,
-            &arguments,
-            &mut |tried, now| {
-                let left = fault_count(now);
-                self.show_progress(&format!(
-                    "seed {seed}: {tried} smaller scenarios tried, {left} faults left"
-                ));
-            },
-        );
+        let mut on_progress = |tried: u32, smallest: &Scenario| {
+            let left = fault_count(smallest);
+            let line = format!("seed {seed}: {tried} smaller scenarios tried, {left} faults left");
+            self.show_progress(&line);
+        };
+        let smallest =
+            shrink_with_limits(&scenario, &found.attempt, &limits, &arguments, &mut on_progress);
         self.progress.clear();
         smallest.map_err(worker_spawn_error)
     }

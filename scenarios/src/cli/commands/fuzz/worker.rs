@@ -22,8 +22,8 @@ use crate::{
 /// Returns the command-line arguments that start this program as a worker.
 pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>) -> Vec<String> {
     let mut arguments = vec!["fuzz".to_owned(), "--worker".to_owned()];
-    if let Some(plant) = planted {
-        arguments.extend(["--planted", plant.name].map(str::to_owned));
+    if let Some(bug) = planted {
+        arguments.extend(["--planted", bug.name].map(str::to_owned));
     }
     arguments
 }

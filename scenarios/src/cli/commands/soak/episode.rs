@@ -64,17 +64,20 @@ impl CurrentEpisode {
     }
 }
 
+/// Returns the step that creates the cluster and waits for `count` members.
+pub(super) fn creation_step(count: u32) -> Step {
+    let expect = |within| Instruction::Expect(Expectation::Members { count, within });
+    let mut instructions = vec![CREATE.once()];
+    instructions.extend(Span::from_millis(600_000).map(expect));
+    Step { title: "create".to_owned(), instructions }
+}
+
 fn standalone_scenario(
     beginning: &Scenario,
     episode: &Episode,
     seed: u64,
     report: &Report,
 ) -> Scenario {
-    let mut instructions = vec![CREATE.once()];
-    let count = episode.cluster.size;
-    let within = Span::from_millis(600_000);
-    instructions
-        .extend(within.map(|within| Instruction::Expect(Expectation::Members { count, within })));
     let reason = report.reason.as_deref().unwrap_or_default();
     Scenario {
         story: vec![
@@ -83,7 +86,7 @@ fn standalone_scenario(
         ],
         run_as: ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() },
         cluster: episode.cluster.clone(),
-        steps: vec![Step { title: "create".to_owned(), instructions }, episode.step.clone()],
+        steps: vec![creation_step(episode.cluster.size), episode.step.clone()],
         ..beginning.clone()
     }
 }

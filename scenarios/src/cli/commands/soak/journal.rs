@@ -14,7 +14,7 @@ use std::{
 use serde_json::Value;
 
 use super::checkpoint::SoakCheckpoint;
-use crate::cli::commands::{CommandError, write_atomically};
+use crate::cli::commands::{CommandError, bad_input, save_report};
 
 pub(super) struct SoakJournal {
     folder: PathBuf,
@@ -39,9 +39,8 @@ impl SoakJournal {
             }
             Ok(lines)
         };
-        let lines = opened().map_err(|error| {
-            let folder = folder.display();
-            CommandError::BadInput(format!("error: failed to write into --out {folder}: {error}"))
+        let lines = opened().map_err(|why| {
+            bad_input(format!("failed to write into --out {}: {why}", folder.display()))
         })?;
         Ok(Self { folder: folder.to_owned(), lines })
     }
@@ -65,8 +64,8 @@ impl SoakJournal {
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map_err(|error| {
-                CommandError::BadInput(format!(
-                    "error: failed to read {}: {error}; omit --resume to start a new soak run",
+                bad_input(format!(
+                    "failed to read {}: {error}; omit --resume to start a new soak run",
                     path.display()
                 ))
             }),
@@ -84,13 +83,9 @@ impl SoakJournal {
     /// Writes a file into the output directory and returns its path.
     pub(super) fn save_file(&self, name: &str, text: &str) -> Result<PathBuf, CommandError> {
         let path = self.folder.join(name);
-        // Use another thread: on the simulation's thread, the random temporary file name would consume seeded
-        // randomness.
-        let written = thread::scope(|scope| scope.spawn(|| write_atomically(&path, text)).join());
-        let written = written.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        written.map_err(|error| {
-            CommandError::Cannot(format!("error: failed to write {}: {error}", path.display()))
-        })?;
+        // On the simulation's thread, the random temporary file name would consume seeded randomness.
+        let written = thread::scope(|scope| scope.spawn(|| save_report(&path, text)).join());
+        written.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         Ok(path)
     }
 }

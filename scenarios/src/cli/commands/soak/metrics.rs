@@ -36,6 +36,8 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const OPEN_METRICS_CONTENT_TYPE: &str =
     "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
+const NOT_FOUND_MESSAGE: &str = "not found; the metrics are at /metrics\n";
+
 /// The latest soak totals and database size, shared with the metrics server.
 #[derive(Clone, Default)]
 pub(super) struct SoakMetrics(Arc<Mutex<(SoakCheckpoint, i64)>>);
@@ -77,11 +79,7 @@ impl SoakMetrics {
         let (status, kind, body) = match (path == "/metrics").then(|| self.encode_metrics()) {
             Some(Ok(text)) => (StatusCode::OK, OPEN_METRICS_CONTENT_TYPE, text),
             Some(Err(why)) => (StatusCode::INTERNAL_SERVER_ERROR, "text/plain", why.to_string()),
-            None => (
-                StatusCode::NOT_FOUND,
-                "text/plain",
-                "not found; the metrics are at /metrics\n".to_owned(),
-            ),
+            None => (StatusCode::NOT_FOUND, "text/plain", NOT_FOUND_MESSAGE.to_owned()),
         };
         let mut response = Response::new(body);
         *response.status_mut() = status;
@@ -92,6 +90,7 @@ impl SoakMetrics {
     fn encode_metrics(&self) -> Result<String, fmt::Error> {
         let (reached, database) = self.0.lock().clone();
         let (mut registry, clients) = (Registry::with_prefix("soak"), reached.clients);
+        let unknown = clients.unknown;
         for (name, help, count) in [
             (
                 "world_seconds",
@@ -102,28 +101,21 @@ impl SoakMetrics {
             ("faults", "Faults that were injected", reached.faults),
             ("drills", "Backups that were restored and verified", reached.drills),
             ("acknowledged_writes", "Writes that etcd has acknowledged", clients.acknowledged),
-            (
-                "unknown_writes",
-                "Writes without a response, whose outcome is unknown",
-                clients.unknown,
-            ),
+            ("unknown_writes", "Writes without a response, whose outcome is unknown", unknown),
             ("reads", "Successful reads", clients.reads),
             ("failed_reads", "Reads that failed or timed out", clients.failed_reads),
         ] {
             registry.register(name, help, ConstCounter::new(count));
         }
         let gap = clients.longest_stall_ms as f64 / 1000.0;
+        let (failed, database) = (f64::from(reached.failed.is_some()), database as f64);
         let gauges = [
-            (
-                "failed",
-                "Whether the soak run has found a failure",
-                f64::from(reached.failed.is_some()),
-            ),
+            ("failed", "Whether the soak run has found a failure", failed),
             ("longest_write_gap_seconds", "Longest time between two acknowledged writes", gap),
             (
                 "database_bytes",
                 "Size of the largest member database in the latest sample",
-                database as f64,
+                database,
             ),
         ];
         let memory = memory_kib("self", "VmRSS:").map(|kib| (kib * 1024) as f64);

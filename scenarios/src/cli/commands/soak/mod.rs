@@ -19,7 +19,9 @@ use reporter::SoakReporter;
 use serde_json::json;
 
 use self::{journal::SoakJournal, metrics::SoakMetrics};
-use super::{CommandError, fuzz::selected_fault_kinds};
+use super::{
+    CommandError, adapter_setup::require_local_world, bad_input, fuzz::selected_fault_kinds,
+};
 use crate::{
     cli,
     fuzz::{generator::UPGRADE_VERSIONS, soak::GeneratedEpisodes},
@@ -28,14 +30,10 @@ use crate::{
         run::{RunRequest, SoakConfig, WorldKind},
     },
     scenario::{
-        Cluster, EtcdVersion, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
-        Span, Step, Traffic, VolumeRetention,
-        actions::{cluster::CREATE, data::SCHEDULE_BACKUPS},
-        cron_schedule,
-        slot::Value,
+        Cluster, EtcdVersion, KubernetesSetup, Scenario, ScenarioOptions, Traffic, VolumeRetention,
+        actions::data::SCHEDULE_BACKUPS, cron_schedule, slot::Value,
     },
     stop_signal, worlds,
-    worlds::PrepareOutcome,
 };
 
 const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
@@ -44,49 +42,38 @@ pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
     validate_options(options)?;
     let kinds = selected_fault_kinds(&options.only, &options.without)?;
     let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
-    let ground = match entered {
-        Ok(PrepareOutcome::Here(ground)) => ground,
-        Ok(PrepareOutcome::Elsewhere(code)) => return Err(CommandError::EndedElsewhere(code)),
-        Err(error) => return Err(CommandError::BadInput(error.to_string())),
-    };
-    let only = ground.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let world = require_local_world(entered)?;
+    let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
     let version = options.etcd_version.or(only).unwrap_or(DEFAULT_ETCD_VERSION);
-    let upgrades = match only {
-        Some(_) => vec![],
-        None => upgrade_versions(&options.upgrade_to),
-    };
+    let upgrades = if only.is_some() { vec![] } else { upgrade_versions(&options.upgrade_to) };
     let journal = options.out.as_deref().map(SoakJournal::open).transpose()?;
     let next = journal.as_ref().and_then(SoakJournal::next_seed);
-    let resumed = journal
-        .as_ref()
-        .filter(|_| options.resume)
-        .map(SoakJournal::load_checkpoint)
-        .transpose()?
-        .flatten();
+    let resumable = journal.as_ref().filter(|_| options.resume);
+    let resumed = resumable.map_or(Ok(None), SoakJournal::load_checkpoint)?;
     let seed = next.filter(|_| resumed.is_some()).or(options.seed).or(next).unwrap_or(1);
     let before = resumed.unwrap_or_default();
-    let mut life = soak_config(options, seed, kinds, upgrades);
-    life.lasting = life.lasting.saturating_sub(before.world);
-    if life.lasting.is_zero() || before.failed.is_some() {
+    let mut soak = soak_config(options, seed, kinds, upgrades);
+    soak.lasting = soak.lasting.saturating_sub(before.world);
+    if soak.lasting.is_zero() || before.failed.is_some() {
         return Ok(report_already_finished(options, before));
     }
     let (subject, metrics) =
-        (describe_run(options, seed, version, life.lasting), start_metrics_server(options)?);
+        (describe_run(options, seed, version, soak.lasting), start_metrics_server(options)?);
     let request = RunRequest {
         planted: options.planted,
-        soak: Some(life),
+        soak: Some(soak),
         ..RunRequest::new(initial_scenario(options, version), seed)
     };
     if options.world != WorldKind::Kube {
         // Without a handler, a signal ends the soak run before its final report.
         let _ = stop_signal::install_handlers();
     }
-    let mut diary =
+    let mut reporter =
         SoakReporter::start(options, subject, journal, &request.scenario, before, metrics);
-    let ran = ground
-        .run(&request, &mut |event| diary.handle_event(event))
+    let ran = world
+        .run(&request, &mut |event| reporter.handle_event(event))
         .map_err(|failed| CommandError::Cannot(failed.to_string()))?;
-    diary.finish(ran)
+    reporter.finish(ran)
 }
 
 /// Prints and returns the verdict of a resumed soak run that has already finished or failed.
@@ -100,10 +87,10 @@ fn report_already_finished(options: &cli::Soak, reached: SoakCheckpoint) -> Verd
         println!("{line}");
     } else {
         reason.iter().for_each(|reason| println!("why: {reason}"));
-        let (verdict, lived) =
+        let (verdict, elapsed) =
             (verdict.to_string().to_uppercase(), reporter::format_duration(reached.world));
         println!(
-            "{verdict}  this soak run already ended after {lived}; omit --resume to start a new one"
+            "{verdict}  this soak run already ended after {elapsed}; omit --resume to start a new one"
         );
     }
     verdict
@@ -113,9 +100,7 @@ fn start_metrics_server(options: &cli::Soak) -> Result<SoakMetrics, CommandError
     let metrics = SoakMetrics::default();
     if let Some(address) = options.metrics {
         let address = metrics.serve(address).map_err(|error| {
-            CommandError::BadInput(format!(
-                "error: failed to listen on --metrics {address}: {error}"
-            ))
+            bad_input(format!("failed to listen on --metrics {address}: {error}"))
         })?;
         eprintln!("metrics: http://{address}/metrics");
     }
@@ -124,19 +109,19 @@ fn start_metrics_server(options: &cli::Soak) -> Result<SoakMetrics, CommandError
 
 /// Removes `--resume` and the seed, duration, output and metrics options from the command-line arguments.
 fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
-    let mut words = Vec::new();
-    while let Some(word) = typed.next() {
-        match word.split('=').next().unwrap_or_default() {
+    let mut args = Vec::new();
+    while let Some(arg) = typed.next() {
+        match arg.split('=').next().unwrap_or_default() {
             "--resume" => {}
             "--seed" | "--days" | "--hours" | "--out" | "--metrics" => {
-                if !word.contains('=') {
+                if !arg.contains('=') {
                     typed.next();
                 }
             }
-            _ => words.push(word),
+            _ => args.push(arg),
         }
     }
-    words
+    args
 }
 
 /// Describes the soak run for reports. The reproduce command is the typed command plus the seed actually used.
@@ -146,23 +131,23 @@ fn describe_run(
     version: EtcdVersion,
     lasting: Duration,
 ) -> RunParameters {
-    let mut words = vec!["scenarios".to_owned()];
+    let mut args = vec!["scenarios".to_owned()];
     let typed = std::env::args().skip(1);
     if options.resume {
-        words.extend(strip_resume_args(typed));
-        words.extend(["--hours".to_owned(), (lasting.as_secs_f64() / 3600.0).to_string()]);
+        args.extend(strip_resume_args(typed));
+        args.extend(["--hours".to_owned(), (lasting.as_secs_f64() / 3600.0).to_string()]);
     } else {
-        words.extend(typed);
+        args.extend(typed);
     }
     if options.seed.is_none() || options.resume {
-        words.extend(["--seed".to_owned(), seed.to_string()]);
+        args.extend(["--seed".to_owned(), seed.to_string()]);
     }
     RunParameters {
         scenario: "soak".to_owned(),
         world: options.world.name().to_owned(),
         seed,
         etcd_version: version.to_string(),
-        reproduce: reproduce::join(&words),
+        reproduce: reproduce::join(&args),
     }
 }
 
@@ -192,23 +177,16 @@ fn soak_config(
 }
 
 fn upgrade_versions(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
-    let mut upgrades = match chosen {
-        [] => UPGRADE_VERSIONS.to_vec(),
-        chosen => chosen.to_vec(),
-    };
+    let mut upgrades = if chosen.is_empty() { UPGRADE_VERSIONS.to_vec() } else { chosen.to_vec() };
     upgrades.sort_unstable();
     upgrades
 }
 
 /// Builds the scenario that creates the cluster and starts the clients before the first episode.
 fn initial_scenario(options: &cli::Soak, version: EtcdVersion) -> Scenario {
-    let mut instructions = vec![CREATE.once()];
-    instructions.extend(
-        Span::from_millis(600_000)
-            .map(|within| Instruction::Expect(Expectation::Members { count: 3, within })),
-    );
+    let mut create = episode::creation_step(3);
     let schedule = options.backups.map(|every| SCHEDULE_BACKUPS.with([Value::Span(every)]));
-    instructions.extend(schedule);
+    create.instructions.extend(schedule);
     Scenario {
         story: vec!["The initial cluster of a soak run.".to_owned()],
         run_as: ScenarioOptions {
@@ -226,12 +204,11 @@ fn initial_scenario(options: &cli::Soak, version: EtcdVersion) -> Scenario {
         traffic: Some(Traffic { puts: options.puts, reads: options.reads, keys: 8 }),
         surroundings: KubernetesSetup::default(),
         unscripted: false,
-        steps: vec![Step { title: "create".to_owned(), instructions }],
+        steps: vec![create],
         finally: vec![],
     }
 }
 
-/// Rejects invalid or incompatible options.
 fn validate_options(options: &cli::Soak) -> Result<(), CommandError> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
         "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
@@ -245,9 +222,9 @@ fn validate_options(options: &cli::Soak) -> Result<(), CommandError> {
     } else if options.days == 0.0 && options.hours == 0.0 {
         "set the duration with --days or --hours, on the world's clock"
     } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
-        return Err(CommandError::BadInput(format!("error: --backups: {why}")));
+        return Err(bad_input(format!("--backups: {why}")));
     } else {
         return Ok(());
     };
-    Err(CommandError::BadInput(format!("error: {text}")))
+    Err(bad_input(text))
 }

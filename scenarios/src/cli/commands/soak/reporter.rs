@@ -12,8 +12,8 @@ use super::{
     checkpoint::SoakCheckpoint, episode::CurrentEpisode, journal::SoakJournal, metrics::SoakMetrics,
 };
 use crate::{
-    cli,
     cli::{
+        self,
         commands::CommandError,
         memory_usage::memory_kib,
         output::{format_seconds, progress::Progress},
@@ -53,7 +53,7 @@ impl<'a> SoakReporter<'a> {
         before: SoakCheckpoint,
         metrics: SoakMetrics,
     ) -> Self {
-        let mut diary = Self {
+        let mut reporter = Self {
             options,
             subject,
             journal,
@@ -68,16 +68,13 @@ impl<'a> SoakReporter<'a> {
             episode: CurrentEpisode::default(),
             progress: Progress::on_stderr(),
         };
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "the start time is shown to users as a wall-clock date"
-        )]
+        #[expect(clippy::disallowed_methods, reason = "users need the real date")]
         let now = jiff::Timestamp::now();
-        let RunParameters { world, seed, etcd_version, reproduce, .. } = &diary.subject;
+        let RunParameters { world, seed, etcd_version, reproduce, .. } = &reporter.subject;
         let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, started {now:.0}");
-        let lived = diary.before.world;
-        if !lived.is_zero() {
-            text = format!("{text}, resumed after {}", format_duration(lived));
+        let elapsed = reporter.before.world;
+        if !elapsed.is_zero() {
+            text = format!("{text}, resumed after {}", format_duration(elapsed));
         }
         let line = json!({
             "what": "begin",
@@ -87,12 +84,12 @@ impl<'a> SoakReporter<'a> {
             "world": world,
             "version": env!("CARGO_PKG_VERSION"),
             "build": *cli::BUILD_VERSION,
-            "resumed_after_s": lived.as_secs(),
+            "resumed_after_s": elapsed.as_secs(),
             "command": reproduce,
         });
-        diary.save_checkpoint();
-        diary.log_record(&line, &text);
-        diary
+        reporter.save_checkpoint();
+        reporter.log_record(&line, &text);
+        reporter
     }
 
     pub(super) fn handle_event(&mut self, event: RunEvent) {
@@ -115,9 +112,9 @@ impl<'a> SoakReporter<'a> {
             RunEvent::Waiting { at, missing } => {
                 self.progress.show(&format!("{}  {missing}", format_seconds(at)));
             }
-            RunEvent::Happened(moment) if self.options.verbose => {
+            RunEvent::Happened(entry) if self.options.verbose => {
                 self.progress.clear();
-                println!("{:>10}  {}", format_seconds(moment.at), moment.what);
+                println!("{:>10}  {}", format_seconds(entry.at), entry.what);
             }
             _ => {}
         }
@@ -231,17 +228,12 @@ impl<'a> SoakReporter<'a> {
     fn exceeded_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
         let most = self.options.most_memory;
         let memory = memory.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
-        let longest = self.options.longest_stall.filter(|longest| stall > longest.duration());
-        memory
-            .map(|(has, most)| format!("{has} MiB of memory in use; the limit is {most} MiB"))
-            .or_else(|| {
-                longest.map(|it| {
-                    format!(
-                        "no write was acknowledged for {:.1} s; the limit is {it}",
-                        stall.as_secs_f64()
-                    )
-                })
-            })
+        if let Some((has, most)) = memory {
+            return Some(format!("{has} MiB of memory in use; the limit is {most} MiB"));
+        }
+        let limit = self.options.longest_stall.filter(|limit| stall > limit.duration())?;
+        let seconds = stall.as_secs_f64();
+        Some(format!("no write was acknowledged for {seconds:.1} s; the limit is {limit}"))
     }
 
     pub(super) fn finish(mut self, ran: RunResult) -> Result<Verdict, CommandError> {
@@ -264,9 +256,8 @@ impl<'a> SoakReporter<'a> {
         });
         let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
         if outcome.verdict != Verdict::Pass {
-            text.extend(
-                outcome.violations.first().map(|it| format!("rule: {}", it.describe_invariant())),
-            );
+            let rule = outcome.violations.first().map(|it| it.describe_invariant());
+            text.extend(rule.map(|rule| format!("rule: {rule}")));
             text.extend(outcome.said.iter().cloned());
             text.extend(self.episode.describe());
             text.extend(self.save_failed_episode(ran)?);
@@ -275,12 +266,9 @@ impl<'a> SoakReporter<'a> {
         if let Some(why) = reason.filter(|why| !why.contains("the run was interrupted")) {
             self.record_failure(verdict, &why);
         }
-        let verdict_in_capitals = verdict.to_string().to_uppercase();
+        let (label, took) = (verdict.to_string().to_uppercase(), format_duration(took));
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
-        let in_the_world = format_duration(took);
-        text.push(format!(
-            "{verdict_in_capitals}  {in_the_world} world time, seed {seed}, etcd {version}"
-        ));
+        text.push(format!("{label}  {took} world time, seed {seed}, etcd {version}"));
         text.push(format!("reproduce: {}", self.subject.reproduce));
         self.log_record(&line, &text.join("\n"));
         Ok(verdict)
@@ -296,11 +284,8 @@ impl<'a> SoakReporter<'a> {
         let name = format!("soak-{}", self.subject.seed);
         let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.save_file(&format!("{name}.html"), &page)?;
-        Ok(vec![format!(
-            "standalone scenario for this episode: {}, HTML report: {}",
-            file.display(),
-            page.display()
-        )])
+        let (file, page) = (file.display(), page.display());
+        Ok(vec![format!("standalone scenario for this episode: {file}, HTML report: {page}")])
     }
 }
 

@@ -27,16 +27,12 @@ impl FailureEntry {
         let attempt = &found.attempt;
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
-            details.push(format!(
-                "smallest of {} shrink attempts: {} faults",
-                found.tried, found.faults
-            ));
+            let FuzzFailure { tried, faults, .. } = found;
+            details.push(format!("smallest of {tried} shrink attempts: {faults} faults"));
         }
         if found.shrink_skipped {
-            details.push(
-                "not shrunk: --shrink-total was used up; run `scenarios shrink` on the file"
-                    .to_owned(),
-            );
+            let note = "not shrunk: --shrink-total was used up; run `scenarios shrink` on the file";
+            details.push(note.to_owned());
         }
         Self {
             name: format!("seed {}", attempt.seed),
@@ -79,12 +75,8 @@ pub(in crate::cli::output) fn failure_entries(
     scenarios: &[FailedScenario],
     found: &[FuzzFailure],
 ) -> Vec<FailureEntry> {
-    let groups = by_cause(found);
-    scenarios
-        .iter()
-        .map(FailureEntry::from_scenario)
-        .chain(groups.iter().map(FailureEntry::from_group))
-        .collect()
+    let scenarios = scenarios.iter().map(FailureEntry::from_scenario);
+    scenarios.chain(by_cause(found).iter().map(FailureEntry::from_group)).collect()
 }
 
 fn format_seeds(seeds: &[u64]) -> String {
@@ -100,11 +92,8 @@ fn format_seeds(seeds: &[u64]) -> String {
 
 pub(in crate::cli::output) fn format_known_cause(known: &KnownCause) -> String {
     let KnownCause { cause, file, note, .. } = known;
-    format!(
-        "known to fail: {note} ({file}): {}: {cause}; {}",
-        cause.verdict,
-        format_seeds(&known.seeds)
-    )
+    let seeds = format_seeds(&known.seeds);
+    format!("known to fail: {note} ({file}): {}: {cause}; {seeds}", cause.verdict)
 }
 
 /// Returns one coverage line each for planner rules, actions, waiting reasons and faults.

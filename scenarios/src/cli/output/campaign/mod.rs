@@ -5,7 +5,7 @@
 
 pub(super) mod findings;
 
-use std::{fmt::Write, time::Duration};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -34,9 +34,7 @@ pub struct CampaignResult<'a> {
     pub known: &'a [KnownCause],
     /// Set for the report of `scenarios merge`.
     pub merged: Option<&'a MergeSummary>,
-    /// Elapsed wall-clock time.
     pub wall: Duration,
-    /// The command-line options of the campaign.
     pub options: &'a Fuzz,
     pub verdict: Verdict,
     /// The signal that stopped the campaign early, if any.
@@ -56,14 +54,10 @@ impl CampaignResult<'_> {
 /// Returns the campaign's name, made of its seed range and shard.
 #[must_use]
 pub fn campaign_name(options: &Fuzz) -> String {
-    let last = options.seed_count().map(|wanted| options.seed.saturating_add(wanted - 1));
-    format!(
-        "fuzz seeds {} {}, shard {}/{}",
-        options.seed,
-        last.map_or("and up".to_owned(), |last| format!("to {last}")),
-        options.shard.index + 1,
-        options.shard.of
-    )
+    let last = options.seed_count().map(|count| options.seed.saturating_add(count - 1));
+    let last = last.map_or("and up".to_owned(), |last| format!("to {last}"));
+    let Fuzz { seed, shard, .. } = options;
+    format!("fuzz seeds {seed} {last}, shard {}/{}", shard.index + 1, shard.of)
 }
 
 /// Renders the text report: findings first, verdict last.
@@ -75,35 +69,27 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     if options.situations {
         let planner = tally.coverage.sections().map(|section| (section.title, section.reached));
         for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
-            push_line(&mut text, format_args!("{title} reached:"));
-            for (name, count) in reached {
-                push_line(&mut text, format_args!("  {count:>7}  {name}"));
-            }
+            text += &format!("{title} reached:\n");
+            text.extend(reached.iter().map(|(name, count)| format!("  {count:>7}  {name}\n")));
         }
     }
     // With `--until-reached`, a situation that was not reached fails the campaign.
     if options.situations || options.until_reached.is_some() {
-        for situation in &missing {
-            push_line(&mut text, format_args!("  not reached: {situation}"));
-        }
+        text.extend(missing.iter().map(|situation| format!("  not reached: {situation}\n")));
     }
     text.extend(campaign.failures().iter().map(format_failure));
     let known = campaign.known.iter().map(findings::format_known_cause);
-    for note in known.chain(findings::coverage_lines(tally)).chain(campaign.problems()) {
-        push_line(&mut text, format_args!("{note}"));
-    }
+    let notes = known.chain(findings::coverage_lines(tally)).chain(campaign.problems());
+    text.extend(notes.map(|note| note + "\n"));
     let (reached, all) = (tally.target_count() - missing.len(), tally.target_count());
     let listed = if options.situations { "" } else { " (--situations lists them)" };
-    push_line(&mut text, format_args!("{reached} of {all} situations reached{listed}"));
-    push_line(
-        &mut text,
-        format_args!(
-            "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute",
-            tally.simulated_days(),
-            format_short_duration(campaign.wall),
-            format_short_duration(Duration::from_millis(tally.cpu_ms)),
-            campaign.runs_per_core_minute(),
-        ),
+    text += &format!("{reached} of {all} situations reached{listed}\n");
+    text += &format!(
+        "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute\n",
+        tally.simulated_days(),
+        format_short_duration(campaign.wall),
+        format_short_duration(Duration::from_millis(tally.cpu_ms)),
+        campaign.runs_per_core_minute(),
     );
     let paint = Colorizer::for_stdout();
     let verdict = match campaign.verdict {
@@ -111,8 +97,7 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
         Verdict::Pass => paint.green("PASS"),
         _ => paint.red("FAILED"),
     };
-    push_line(&mut text, format_args!("{verdict}  {}", campaign.headline()));
-    text
+    format!("{text}{verdict}  {}\n", campaign.headline())
 }
 
 /// Formats a failed run with the command that reproduces it.
@@ -123,11 +108,6 @@ pub fn format_failed_run(found: &FuzzFailure) -> String {
 
 fn format_failure(failure: &FailureEntry) -> String {
     format!("{}: {}\n", failure.name, failure.lines().join("\n  "))
-}
-
-fn push_line(text: &mut String, arguments: std::fmt::Arguments<'_>) {
-    // Writing to a String cannot fail.
-    let _ = writeln!(text, "{arguments}");
 }
 
 #[must_use]
@@ -166,8 +146,7 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
     })
 }
 
-/// Renders a JUnit report with one test case for the campaign and one per failure cause. Known causes are skipped
-/// cases.
+/// Renders one test case for the campaign and one per failure cause. Known causes are skipped cases.
 #[must_use]
 pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     let CampaignResult { known, wall, options, .. } = campaign;
@@ -187,22 +166,14 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     junit::write_test_case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
     let failures = campaign.failures();
     for failure in &failures {
-        junit::write_test_case(
-            &mut cases,
-            "fuzz",
-            &failure.name,
-            0.0,
-            Some(&failure.lines().join("\n")),
-        );
+        let why = failure.lines().join("\n");
+        junit::write_test_case(&mut cases, "fuzz", &failure.name, 0.0, Some(&why));
     }
     for known in *known {
         let (name, message) = (escape(&known.file), escape(&findings::format_known_cause(known)));
-        push_line(
-            &mut cases,
-            format_args!(
-                "    <testcase classname=\"fuzz\" name=\"{name}\" time=\"0.000\">\n      \
-                 <skipped message=\"{message}\"/>\n    </testcase>"
-            ),
+        cases += &format!(
+            "    <testcase classname=\"fuzz\" name=\"{name}\" time=\"0.000\">\n      \
+             <skipped message=\"{message}\"/>\n    </testcase>\n"
         );
     }
     format!(

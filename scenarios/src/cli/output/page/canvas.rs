@@ -1,6 +1,6 @@
 //! A minimal SVG writer that maps time to pixels. All text is escaped, and a shape's `hint` becomes its tooltip.
 
-use std::{fmt::Write, time::Duration};
+use std::time::Duration;
 
 use super::escape;
 
@@ -11,16 +11,18 @@ const RIGHT_MARGIN: f64 = 24.0;
 /// The minimum zoom factor in a narrow window. Smaller text would be unreadable.
 const MIN_ZOOM: f64 = 0.8;
 
+/// A position or a size, in pixels.
+type Point = (f64, f64);
+
 /// An SVG drawing with a horizontal time axis. Lanes are added from top to bottom.
 pub(super) struct Canvas {
     shapes: String,
     /// Lane names repeated on the right, for narrow windows that show only the end of the chart.
-    names: Vec<((f64, f64), String)>,
+    names: Vec<(Point, String)>,
     /// The time at the left edge.
     from: Duration,
     /// Pixels per second.
     scale: f64,
-    left: f64,
     width: f64,
 }
 
@@ -35,13 +37,12 @@ impl Canvas {
             names: Vec::new(),
             from,
             scale: drawn / seconds,
-            left: LEFT_MARGIN,
             width: LEFT_MARGIN + drawn + RIGHT_MARGIN,
         }
     }
 
     pub(super) fn time_to_x(&self, at: Duration) -> f64 {
-        self.left + at.saturating_sub(self.from).as_secs_f64() * self.scale
+        LEFT_MARGIN + at.saturating_sub(self.from).as_secs_f64() * self.scale
     }
 
     /// Returns the x coordinate of the end of the time axis.
@@ -50,70 +51,49 @@ impl Canvas {
     }
 
     pub(super) fn left_edge(&self) -> f64 {
-        self.left
+        LEFT_MARGIN
     }
 
     pub(super) fn pixels_per_second(&self) -> f64 {
         self.scale
     }
 
-    pub(super) fn draw_rect(
-        &mut self,
-        (x, y): (f64, f64),
-        (width, height): (f64, f64),
-        fill: &str,
-        hint: &str,
-    ) {
-        let _ = writeln!(
-            self.shapes,
-            "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{:.1}\" height=\"{height:.1}\" fill=\"{fill}\">{}</rect>",
-            width.max(1.0),
-            tooltip(hint)
+    pub(super) fn draw_rect(&mut self, (x, y): Point, size: Point, fill: &str, hint: &str) {
+        let (width, height, hint) = (size.0.max(1.0), size.1, tooltip(hint));
+        self.shapes += &format!(
+            "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" fill=\"{fill}\">{hint}</rect>\n"
         );
     }
 
-    pub(super) fn draw_line(&mut self, (x, y): (f64, f64), (to_x, to_y): (f64, f64), style: &str) {
-        let _ = writeln!(
-            self.shapes,
-            "<line x1=\"{x:.1}\" y1=\"{y:.1}\" x2=\"{to_x:.1}\" y2=\"{to_y:.1}\" {style}/>"
-        );
+    pub(super) fn draw_line(&mut self, (x, y): Point, (x2, y2): Point, style: &str) {
+        self.shapes +=
+            &format!("<line x1=\"{x:.1}\" y1=\"{y:.1}\" x2=\"{x2:.1}\" y2=\"{y2:.1}\" {style}/>\n");
     }
 
-    /// Draws a step line through `points`.
-    pub(super) fn draw_step_line(&mut self, points: &[(f64, f64)], style: &str) {
-        let mut path = String::new();
-        for (index, (x, y)) in points.iter().enumerate() {
-            let _ = match index {
-                0 => write!(path, "M{x:.1} {y:.1}"),
-                _ => write!(path, " H{x:.1} V{y:.1}"),
-            };
-        }
-        let _ = writeln!(self.shapes, "<path d=\"{path}\" fill=\"none\" {style}/>");
+    pub(super) fn draw_step_line(&mut self, points: &[Point], style: &str) {
+        let start = points.iter().take(1).map(|(x, y)| format!("M{x:.1} {y:.1}"));
+        let steps = points.iter().skip(1).map(|(x, y)| format!(" H{x:.1} V{y:.1}"));
+        let path: String = start.chain(steps).collect();
+        self.shapes += &format!("<path d=\"{path}\" fill=\"none\" {style}/>\n");
     }
 
-    pub(super) fn draw_dot(&mut self, (x, y): (f64, f64), radius: f64, fill: &str, hint: &str) {
-        let _ = writeln!(
-            self.shapes,
-            "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\" fill=\"{fill}\">{}</circle>",
+    pub(super) fn draw_dot(&mut self, (x, y): Point, radius: f64, fill: &str, hint: &str) {
+        self.shapes += &format!(
+            "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\" fill=\"{fill}\">{}</circle>\n",
             tooltip(hint)
         );
     }
 
     /// Draws text, black and left-aligned unless `style` overrides that.
-    pub(super) fn draw_text(&mut self, (x, y): (f64, f64), text: &str, style: &str) {
-        let _ = writeln!(
-            self.shapes,
-            "<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{}</text>",
-            escape(text)
-        );
+    pub(super) fn draw_text(&mut self, (x, y): Point, text: &str, style: &str) {
+        let text = escape(text);
+        self.shapes += &format!("<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{text}</text>\n");
     }
 
     /// Draws a lane's name on the left, and also on the right for narrow windows.
     pub(super) fn draw_lane_name(&mut self, y: f64, text: &str) {
-        let at = (self.left - 8.0, y);
-        self.draw_text(at, text, "text-anchor=\"end\" fill=\"#445\"");
-        let end = (self.right_edge() + 8.0, y);
-        self.names.push((end, text.to_owned()));
+        self.draw_text((LEFT_MARGIN - 8.0, y), text, "text-anchor=\"end\" fill=\"#445\"");
+        self.names.push(((self.right_edge() + 8.0, y), text.to_owned()));
     }
 
     /// Returns the finished SVG, `height` pixels high.
@@ -133,8 +113,5 @@ impl Canvas {
 }
 
 fn tooltip(hint: &str) -> String {
-    if hint.is_empty() {
-        return String::new();
-    }
-    format!("<title>{}</title>", escape(hint))
+    if hint.is_empty() { String::new() } else { format!("<title>{}</title>", escape(hint)) }
 }

@@ -29,10 +29,10 @@ const LANE_GAP: f64 = 16.0;
 const MAX_REASON_CHARS: usize = 150;
 
 /// Renders the timeline chart of a run, starting at `from`.
-pub(super) fn render_chart(report: &Report, chronicle: &RunLog, from: Duration) -> String {
+pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> String {
     let end = report.took.max(Duration::from_secs(1));
-    let chronicle = &chronicle.since(from);
-    let mut drawing = ChartBuilder { canvas: Canvas::new(from, end), y: 0.0, from, end, chronicle };
+    let log = &log.since(from);
+    let mut drawing = ChartBuilder { canvas: Canvas::new(from, end), y: 0.0, from, end, log };
     drawing.draw_user_actions();
     let top = drawing.y;
     drawing.draw_pod_roles();
@@ -52,16 +52,10 @@ pub(super) fn render_chart(report: &Report, chronicle: &RunLog, from: Duration) 
 
 /// Renders the legend as HTML outside the SVG, so that it wraps in a narrow window.
 fn render_legend() -> String {
-    let roles = [
-        PodRole::Leader,
-        PodRole::Voter,
-        PodRole::Learner,
-        PodRole::Leaderless,
-        PodRole::Silent,
-        PodRole::Down,
-    ];
+    use PodRole::{Down, Leader, Leaderless, Learner, Silent, Voter};
+    let roles = [Leader, Voter, Learner, Leaderless, Silent, Down];
     let entry =
-        |sign, (fill, words)| format!("<span><b style=\"color: {fill}\">{sign}</b> {words}</span>");
+        |sign, (fill, label)| format!("<span><b style=\"color: {fill}\">{sign}</b> {label}</span>");
     let roles = roles.map(|role| entry('■', role_style(role))).concat();
     let writes = entry('●', ("#6d28d9", "operator writes since the previous observation"));
     format!("<p class=\"legend\">{roles}{writes}</p>\n")
@@ -72,7 +66,7 @@ struct ChartBuilder<'a> {
     y: f64,
     from: Duration,
     end: Duration,
-    chronicle: &'a RunLog,
+    log: &'a RunLog,
 }
 
 /// Extracts a curve's value from a cluster snapshot.
@@ -82,7 +76,7 @@ impl ChartBuilder<'_> {
     /// Draws the user's actions, each in the first row that has room for it.
     fn draw_user_actions(&mut self) {
         self.y = 34.0;
-        let marks = self.chronicle.marks().iter();
+        let marks = self.log.marks().iter();
         let done: Vec<_> = marks.filter(|it| it.about == MarkerKind::User).collect();
         let spans = done.iter().map(|mark| {
             let x = self.canvas.time_to_x(mark.at);
@@ -91,11 +85,8 @@ impl ChartBuilder<'_> {
         let (rows, height) = assign_rows(spans);
         for (mark, row) in done.into_iter().zip(rows) {
             let (x, y) = (self.canvas.time_to_x(mark.at), self.y + row as f64 * 15.0);
-            self.canvas.draw_line(
-                (x, y - 10.0),
-                (x, y + 4.0),
-                "stroke=\"#1d4ed8\" stroke-width=\"2\"",
-            );
+            let style = "stroke=\"#1d4ed8\" stroke-width=\"2\"";
+            self.canvas.draw_line((x, y - 10.0), (x, y + 4.0), style);
             let style = "fill=\"#1d4ed8\" font-weight=\"600\"";
             self.canvas.draw_text((x + 4.0, y), &mark.what, style);
         }
@@ -104,21 +95,14 @@ impl ChartBuilder<'_> {
     }
 
     fn draw_pod_roles(&mut self) {
-        let names: BTreeSet<&str> = self
-            .chronicle
-            .snapshots()
-            .iter()
-            .flat_map(|it| it.pods.keys().map(String::as_str))
-            .collect();
+        let pods = self.log.snapshots().iter().flat_map(|it| it.pods.keys());
+        let names: BTreeSet<&str> = pods.map(String::as_str).collect();
         for name in names {
             let role = |snapshot: &ClusterSnapshot| snapshot.pods.get(name).copied();
             for (from, to, role) in self.value_spans(role) {
-                let Some((fill, words)) = role.map(role_style) else {
-                    continue;
-                };
+                let Some((fill, label)) = role.map(role_style) else { continue };
                 let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
-                let hint =
-                    format!("{name}: {words}, {} to {}", format_seconds(from), format_seconds(to));
+                let hint = format!("{name}: {label}, {}", format_span(from, to));
                 let size = (width, LANE_HEIGHT - 5.0);
                 self.canvas.draw_rect((x, self.y), size, fill, &hint);
             }
@@ -160,7 +144,7 @@ impl ChartBuilder<'_> {
 
     fn draw_ready_members(&mut self) {
         const PIXELS_PER_MEMBER: f64 = 9.0;
-        let snapshots = self.chronicle.snapshots();
+        let snapshots = self.log.snapshots();
         let most = snapshots.iter().map(|it| it.wanted.max(it.ready)).max();
         let zero = self.y + PIXELS_PER_MEMBER * f64::from(most.unwrap_or(0).max(1));
         let wanted: CurveValue = |it| it.wanted;
@@ -170,13 +154,10 @@ impl ChartBuilder<'_> {
         for (value, style) in [(wanted, dashed), (ready, solid)] {
             let spans = self.value_spans(value);
             let height = |value: u32| zero - f64::from(value) * PIXELS_PER_MEMBER;
-            let mut points: Vec<(f64, f64)> = spans
-                .iter()
-                .map(|(from, _, value)| (self.canvas.time_to_x(*from), height(*value)))
-                .collect();
-            if let Some((_, to, value)) = spans.last() {
-                points.push((self.canvas.time_to_x(*to), height(*value)));
-            }
+            let starts = spans.iter().map(|&(from, _, value)| (from, value));
+            let points = starts.chain(spans.last().map(|&(_, to, value)| (to, value)));
+            let points: Vec<_> =
+                points.map(|(at, value)| (self.canvas.time_to_x(at), height(value))).collect();
             self.canvas.draw_step_line(&points, style);
         }
         self.draw_horizontal_line(zero);
@@ -186,26 +167,22 @@ impl ChartBuilder<'_> {
 
     /// Draws one lane per status condition, labelled with the reason while the condition is unhealthy.
     fn draw_conditions(&mut self) {
-        let snapshots = self.chronicle.snapshots().iter();
+        let snapshots = self.log.snapshots().iter();
         let kinds: BTreeSet<&str> =
             snapshots.flat_map(|it| it.conditions.iter().map(|it| it.kind.as_str())).collect();
         let has_any = !kinds.is_empty();
         for kind in kinds {
-            let said = |snapshot: &ClusterSnapshot| {
+            let condition = |snapshot: &ClusterSnapshot| {
                 snapshot.conditions.iter().find(|it| it.kind == kind).cloned()
             };
-            for (from, to, said) in self.value_spans(said) {
-                let Some(said) = said else { continue };
-                let fill = if said.is_healthy() { "#d3ead9" } else { "#f5c6a8" };
+            for (from, to, condition) in self.value_spans(condition) {
+                let Some(condition) = condition else { continue };
+                let fill = if condition.is_healthy() { "#d3ead9" } else { "#f5c6a8" };
                 let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
-                let Condition { reason, message, .. } = &said;
-                let hint = format!(
-                    "{reason}: {message}, {} to {}",
-                    format_seconds(from),
-                    format_seconds(to)
-                );
+                let Condition { reason, message, .. } = &condition;
+                let hint = format!("{reason}: {message}, {}", format_span(from, to));
                 self.canvas.draw_rect((x, self.y), (width, 12.0), fill, &hint);
-                if !said.is_healthy() && width > text_width(reason) {
+                if !condition.is_healthy() && width > text_width(reason) {
                     self.canvas.draw_text((x + 3.0, self.y + 9.5), reason, "fill=\"#7c2d12\"");
                 }
             }
@@ -216,7 +193,7 @@ impl ChartBuilder<'_> {
     }
 
     fn draw_faults(&mut self) {
-        let bars = self.chronicle.faults();
+        let bars = self.log.faults();
         let end = self.end;
         let label = |bar: &FaultSpan| match &bar.whom {
             Some(whom) => format!("{} ({whom})", bar.what),
@@ -231,8 +208,7 @@ impl ChartBuilder<'_> {
         for (bar, row) in bars.iter().zip(rows) {
             let to = bar.to.unwrap_or(end);
             let (x, y) = (self.canvas.time_to_x(bar.from), self.y + row as f64 * 16.0);
-            let hint =
-                format!("{}, {} to {}", label(bar), format_seconds(bar.from), format_seconds(to));
+            let hint = format!("{}, {}", label(bar), format_span(bar.from, to));
             if to == bar.from {
                 self.canvas.draw_dot((x, y + 7.0), 5.0, "#d97706", &hint);
             } else {
@@ -250,7 +226,7 @@ impl ChartBuilder<'_> {
 
     /// Draws one row per kind of write call, with a dot for each time it was made.
     fn draw_writes(&mut self) {
-        let snapshots = self.chronicle.snapshots();
+        let snapshots = self.log.snapshots();
         let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
         for snapshot in snapshots {
             for (call, count) in super::writes::cluster_writes(snapshot) {
@@ -318,23 +294,16 @@ impl ChartBuilder<'_> {
     }
 
     fn draw_violations(&mut self, bottom: f64) {
-        let marks = self.chronicle.marks().iter();
+        let marks = self.log.marks().iter();
         let broken: Vec<_> = marks.filter(|it| it.about == MarkerKind::Violation).collect();
         for mark in broken {
             let x = self.canvas.time_to_x(mark.at);
             let style = "stroke=\"#c0262d\" stroke-width=\"2\"";
             self.canvas.draw_line((x, 20.0), (x, bottom), style);
             // Extend the label towards the middle so that it is not clipped.
-            let anchor = if x > (self.canvas.left_edge() + self.canvas.right_edge()) / 2.0 {
-                "end"
-            } else {
-                "start"
-            };
-            let style = format!("fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"{anchor}\"");
-            let what: String = mark.what.chars().take(MAX_REASON_CHARS).collect();
-            let text = format!("✗ {what}");
-            self.canvas.draw_text((x, self.y), &text, &style);
-            self.y += 15.0;
+            let middle = (self.canvas.left_edge() + self.canvas.right_edge()) / 2.0;
+            let anchor = if x > middle { "end" } else { "start" };
+            self.draw_reason(x, &mark.what, anchor);
         }
     }
 
@@ -344,9 +313,12 @@ impl ChartBuilder<'_> {
         let Some(reason) = reason else { return };
         let x = self.canvas.right_edge();
         self.canvas.draw_line((x, 20.0), (x, bottom), "stroke=\"#c0262d\" stroke-width=\"3\"");
-        let style = "fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"end\"";
-        let text: String = reason.chars().take(MAX_REASON_CHARS).collect();
-        self.canvas.draw_text((x, self.y), &format!("\u{2717} {text}"), style);
+        self.draw_reason(x, reason, "end");
+    }
+
+    fn draw_reason(&mut self, x: f64, reason: &str, anchor: &str) {
+        let style = format!("fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"{anchor}\"");
+        self.canvas.draw_text((x, self.y), &format!("✗ {reason:.MAX_REASON_CHARS$}"), &style);
         self.y += 15.0;
     }
 
@@ -356,7 +328,7 @@ impl ChartBuilder<'_> {
         value: impl Fn(&ClusterSnapshot) -> T,
     ) -> Vec<(Duration, Duration, T)> {
         let mut spans: Vec<(Duration, Duration, T)> = Vec::new();
-        for snapshot in self.chronicle.snapshots() {
+        for snapshot in self.log.snapshots() {
             let value = value(snapshot);
             if let Some(last) = spans.last_mut() {
                 last.1 = snapshot.at;
@@ -392,6 +364,10 @@ fn role_style(role: PodRole) -> (&'static str, &'static str) {
         PodRole::Silent => ("#e08c8c", "running, not responding"),
         PodRole::Down => ("#d5d9df", "not running"),
     }
+}
+
+fn format_span(from: Duration, to: Duration) -> String {
+    format!("{} to {}", format_seconds(from), format_seconds(to))
 }
 
 /// Estimates the width of `text` in pixels.

@@ -1,7 +1,7 @@
 //! Renders the HTML list of a run's events, by step. Long lists are collapsed except for the run's last events; none is
 //! omitted.
 
-use std::{collections::BTreeMap, fmt::Write};
+use std::collections::BTreeMap;
 
 use super::{escape, format_seconds};
 use crate::report::{Report, StepReport, TimelineEntry};
@@ -22,68 +22,58 @@ pub(super) fn render_list(report: &Report) -> String {
         let is_last = index + 1 == report.steps.len();
         let folded = step.timeline.len().saturating_sub(MAX_EXPANDED_EVENTS);
         let (earlier, open) = step.timeline.split_at(folded);
-        let open = if is_last { open } else { &step.timeline[..] };
-        // Writing to a String cannot fail.
-        let _ = writeln!(html, "<h3>{}</h3>", escape(&step.title));
-        if is_last && !earlier.is_empty() {
-            let _ = writeln!(html, "<details>\n<summary>{folded} earlier events</summary>");
-            write_table(&mut html, earlier);
-            html.push_str("</details>\n");
+        html += &format!("<h3>{}</h3>\n", escape(&step.title));
+        if earlier.is_empty() {
+            html += &render_table(open);
+        } else if is_last {
+            html += &render_collapsed(&format!("{folded} earlier events"), earlier);
+            html += &render_table(open);
+        } else {
+            html += &render_collapsed(&format!("{} events", step.timeline.len()), &step.timeline);
         }
-        let is_long = !is_last && folded > 0;
-        if is_long {
-            let _ = writeln!(html, "<details>\n<summary>{} events</summary>", open.len());
-        }
-        write_table(&mut html, open);
-        html.push_str(if is_long { "</details>\n" } else { "" });
         if let Some(why) = &step.failed {
-            let _ = writeln!(html, "<p class=\"reason\">failed: {}</p>", escape(why));
+            html += &format!("<p class=\"reason\">failed: {}</p>\n", escape(why));
         }
     }
-    html.push_str("</section>\n");
-    html
+    html + "</section>\n"
 }
 
 /// Renders the last events before the first violation. Status changes are left out because they are shown separately.
 pub(super) fn render_before_violation(report: &Report) -> String {
     let Some(violation) = report.violations.first() else { return String::new() };
     let all = report.steps.iter().flat_map(|step| &step.timeline);
-    let led_there = |it: &&TimelineEntry| {
+    let is_relevant = |it: &&TimelineEntry| {
         it.at <= violation.at && !["status", "violation"].contains(&css_class(&it.what))
     };
     let mut last: Vec<TimelineEntry> =
-        all.rev().filter(led_there).take(EVENTS_BEFORE_VIOLATION).cloned().collect();
+        all.rev().filter(is_relevant).take(EVENTS_BEFORE_VIOLATION).cloned().collect();
     last.reverse();
-    let mut html = String::from("<h2>Just before the violation</h2>\n");
-    write_table(&mut html, &last);
-    html
+    format!("<h2>Just before the violation</h2>\n{}", render_table(&last))
 }
 
 /// Writes a count for each event that occurred at least `MIN_REPEATS` times.
 fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for moment in steps.iter().flat_map(|step| &step.timeline) {
-        *counts.entry(&moment.what).or_default() += 1;
+    for entry in steps.iter().flat_map(|step| &step.timeline) {
+        *counts.entry(&entry.what).or_default() += 1;
     }
     let mut often: Vec<_> = counts.into_iter().filter(|(_, count)| *count >= MIN_REPEATS).collect();
     often.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     for (what, count) in often {
-        let _ = writeln!(html, "<p class=\"said\">{count} times: {}</p>", escape(what));
+        *html += &format!("<p class=\"said\">{count} times: {}</p>\n", escape(what));
     }
 }
 
-fn write_table(html: &mut String, moments: &[TimelineEntry]) {
-    html.push_str("<table>\n");
-    for moment in moments {
-        let _ = writeln!(
-            html,
-            "<tr class=\"{}\"><td>{}</td><td>{}</td></tr>",
-            css_class(&moment.what),
-            format_seconds(moment.at),
-            escape(&moment.what)
-        );
-    }
-    html.push_str("</table>\n");
+fn render_collapsed(summary: &str, entries: &[TimelineEntry]) -> String {
+    format!("<details>\n<summary>{summary}</summary>\n{}</details>\n", render_table(entries))
+}
+
+fn render_table(entries: &[TimelineEntry]) -> String {
+    let rows = entries.iter().map(|TimelineEntry { at, what, .. }| {
+        let (class, at, what) = (css_class(what), format_seconds(*at), escape(what));
+        format!("<tr class=\"{class}\"><td>{at}</td><td>{what}</td></tr>\n")
+    });
+    format!("<table>\n{}</table>\n", rows.collect::<String>())
 }
 
 /// Returns the CSS class of a timeline entry, chosen by its first word.
@@ -105,7 +95,7 @@ mod tests {
     use super::*;
 
     fn sample_step(title: &str, events: u64) -> StepReport {
-        let moment =
+        let entry =
             |at| TimelineEntry { at: Duration::from_secs(at), what: format!("event {}", at % 2) };
         StepReport {
             title: title.to_owned(),
@@ -113,7 +103,7 @@ mod tests {
             took: Duration::from_secs(events),
             wall: Duration::ZERO,
             calls: None,
-            timeline: (0..events).map(moment).collect(),
+            timeline: (0..events).map(entry).collect(),
             failed: None,
         }
     }

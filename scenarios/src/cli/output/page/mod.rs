@@ -11,7 +11,7 @@ mod events;
 pub mod run_log;
 mod writes;
 
-use std::{fmt::Write, time::Duration};
+use std::time::Duration;
 
 use super::{format_elapsed, format_seconds, markup::escape};
 use crate::{
@@ -23,19 +23,12 @@ use run_log::RunLog;
 /// The length of the detail chart at the end of a run. Two minutes fit on one screen.
 const DETAIL_WINDOW: Duration = Duration::from_secs(120);
 
-/// Renders the HTML report of a run.
 #[must_use]
-pub fn render_html(report: &Report, scenario: &Scenario, chronicle: &RunLog) -> String {
+pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String {
     let subject = &report.subject;
-    let mut html = String::new();
-    let class = match report.verdict {
-        Verdict::Pass => "pass",
-        _ => "fail",
-    };
+    let class = if report.verdict == Verdict::Pass { "pass" } else { "fail" };
     let title = format!("{} · seed {}", subject.scenario, subject.seed);
-    // Writing to a String cannot fail.
-    let _ = write!(
-        html,
+    let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
          name=\"viewport\" \
          content=\"width=device-width\">\n<title>{}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>{} \
@@ -50,31 +43,25 @@ pub fn render_html(report: &Report, scenario: &Scenario, chronicle: &RunLog) -> 
         format_elapsed(report.took),
     );
     if let Some(reason) = &report.reason {
-        let _ = writeln!(html, "<p class=\"reason\">{}</p>", escape(reason));
+        html += &format!("<p class=\"reason\">{}</p>\n", escape(reason));
     }
     for line in report.explanation() {
-        let _ = writeln!(html, "<p class=\"said\">{}</p>", escape(&line));
+        html += &format!("<p class=\"said\">{}</p>\n", escape(&line));
     }
-    let _ = writeln!(html, "<p>reproduce: <code>{}</code></p>", escape(&subject.reproduce));
+    html += &format!("<p>reproduce: <code>{}</code></p>\n", escape(&subject.reproduce));
     html.push_str(&events::render_before_violation(report));
     let early = truncate_at_violation(report);
-    html.push_str(&render_charts(report, early.as_ref(), chronicle));
-    let until_violation = early.as_ref().map(|early| chronicle.until(early.took));
-    html.push_str(&writes::render_table(until_violation.as_ref().unwrap_or(chronicle)));
+    html.push_str(&render_charts(report, early.as_ref(), log));
+    let until_violation = early.as_ref().map(|early| log.until(early.took));
+    html.push_str(&writes::render_table(until_violation.as_ref().unwrap_or(log)));
     html.push_str("<div class=\"columns\">\n");
     html.push_str(&events::render_list(early.as_ref().unwrap_or(report)));
-    let _ = writeln!(
-        html,
-        "<section>\n<h2>Scenario</h2>\n<pre>{}</pre>\n</section>\n</div>",
-        escape(&scenario.to_string())
-    );
+    let text = escape(&scenario.to_string());
+    html += &format!("<section>\n<h2>Scenario</h2>\n<pre>{text}</pre>\n</section>\n</div>\n");
     if early.is_some() {
-        let all = writes::render_table(chronicle) + &events::render_list(report);
-        let _ = writeln!(
-            html,
-            "<details>\n<summary>Full run, including events after the \
-                 violation</summary>\n{all}</details>"
-        );
+        let all = writes::render_table(log) + &events::render_list(report);
+        let summary = "Full run, including events after the violation";
+        html += &format!("<details>\n<summary>{summary}</summary>\n{all}</details>\n");
     }
     html + "</body>\n</html>\n"
 }
@@ -88,37 +75,29 @@ fn truncate_at_violation(report: &Report) -> Option<Report> {
     let mut early = Report { took, ..report.clone() };
     early.steps.retain(|step| step.began < took);
     if let Some(step) = early.steps.last_mut() {
-        step.timeline.retain(|moment| moment.at <= took);
+        step.timeline.retain(|entry| entry.at <= took);
         (step.took, step.failed) = (step.took.min(took - step.began), None);
     }
     Some(early)
 }
 
 /// Renders a detail chart of the end of the run or its first violation, followed by a chart of the whole run.
-fn render_charts(report: &Report, early: Option<&Report>, chronicle: &RunLog) -> String {
-    let all = chart::render_chart(report, chronicle, Duration::ZERO);
-    if let Some(early) = early {
-        let first = chart::render_chart(
-            early,
-            &chronicle.until(early.took),
-            early.took.saturating_sub(DETAIL_WINDOW),
-        );
-        let whole = format_elapsed(report.took);
-        return format!(
-            "<h2>Up to the first violation</h2>\n{first}<details>\n<summary>All \
-             {whole}</summary>\n{all}</details>\n"
-        );
-    }
-    // A run barely longer than the detail window needs only one chart.
-    if report.took < DETAIL_WINDOW.mul_f64(1.25) {
-        return all;
-    }
-    let end = chart::render_chart(report, chronicle, report.took - DETAIL_WINDOW);
-    format!(
-        "<h2>The last {}</h2>\n{end}<details>\n<summary>All {}</summary>\n{all}</details>\n",
-        format_elapsed(DETAIL_WINDOW),
-        format_elapsed(report.took),
-    )
+fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> String {
+    let all = chart::render_chart(report, log, Duration::ZERO);
+    let (title, detail) = match early {
+        Some(early) => {
+            let (log, from) = (log.until(early.took), early.took.saturating_sub(DETAIL_WINDOW));
+            ("Up to the first violation".to_owned(), chart::render_chart(early, &log, from))
+        }
+        // A run barely longer than the detail window needs only one chart.
+        None if report.took < DETAIL_WINDOW.mul_f64(1.25) => return all,
+        None => {
+            let end = chart::render_chart(report, log, report.took - DETAIL_WINDOW);
+            (format!("The last {}", format_elapsed(DETAIL_WINDOW)), end)
+        }
+    };
+    let took = format_elapsed(report.took);
+    format!("<h2>{title}</h2>\n{detail}<details>\n<summary>All {took}</summary>\n{all}</details>\n")
 }
 
 const STYLE: &str = "
@@ -156,8 +135,6 @@ svg { display: block; direction: ltr; font: 11px system-ui, sans-serif; }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use chaos::observation::Condition;
 
     use super::*;
@@ -171,7 +148,7 @@ mod tests {
     };
 
     fn sample_report() -> Report {
-        let moment =
+        let entry =
             |at, what: &str| TimelineEntry { at: Duration::from_secs(at), what: what.to_owned() };
         Report {
             subject: RunParameters {
@@ -187,7 +164,7 @@ mod tests {
                 took: Duration::from_secs(10),
                 wall: Duration::ZERO,
                 calls: None,
-                timeline: vec![moment(1, "fault: kill the leader (demo-0)")],
+                timeline: vec![entry(1, "fault: kill the leader (demo-0)")],
                 failed: None,
             }],
             said: vec!["status: Degraded=True: <why>".to_owned()],
@@ -197,9 +174,9 @@ mod tests {
     }
 
     fn sample_run_log() -> RunLog {
-        let mut chronicle = RunLog::default();
+        let mut log = RunLog::default();
         for (at, role) in [(1, PodRole::Leader), (2, PodRole::Leader), (6, PodRole::Silent)] {
-            chronicle.record_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
+            log.record_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(at),
                 pods: [("demo-0".to_owned(), role)].into(),
                 margin: Some(0),
@@ -225,14 +202,14 @@ mod tests {
         for (at, about) in
             [(1, MarkerKind::User), (3, MarkerKind::FaultBegins), (8, MarkerKind::Violation)]
         {
-            chronicle.record_event(&RunEvent::Marked(Marker {
+            log.record_event(&RunEvent::Marked(Marker {
                 at: Duration::from_secs(at),
                 about,
                 what: "a <thing>".to_owned(),
                 whom: Some("demo-0".to_owned()),
             }));
         }
-        chronicle
+        log
     }
 
     #[test]

@@ -78,11 +78,10 @@ impl RunLog {
     #[must_use]
     pub fn until(&self, end: Duration) -> Self {
         let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
+        let clip = |bar: FaultSpan| FaultSpan { to: bar.to.filter(|to| *to <= end), ..bar };
         Self {
             snapshots: self.snapshots.iter().filter(|it| it.at <= end).cloned().collect(),
-            faults: faults
-                .map(|bar| FaultSpan { to: bar.to.filter(|to| *to <= end), ..bar })
-                .collect(),
+            faults: faults.map(clip).collect(),
             marks: self.marks.iter().filter(|it| it.at <= end).cloned().collect(),
         }
     }
@@ -109,29 +108,27 @@ impl RunLog {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::run::MarkerKind::{Fault, FaultBegins, FaultEnds};
+
+    fn log_with_marks(marks: &[(u64, MarkerKind, &str)]) -> RunLog {
+        let mut log = RunLog::default();
+        for &(second, about, what) in marks {
+            let (at, what) = (Duration::from_secs(second), what.to_owned());
+            log.record_event(&RunEvent::Marked(Marker { at, about, what, whom: None }));
+        }
+        log
+    }
 
     #[test]
     fn since_starts_with_the_state_at_that_time() {
-        let mut chronicle = RunLog::default();
+        let mut log =
+            log_with_marks(&[(2, FaultBegins, "a"), (3, Fault, "b"), (12, FaultEnds, "a")]);
         let at = Duration::from_secs;
         for (second, ready) in [(1, 1), (5, 3), (20, 2)] {
             let snapshot = ClusterSnapshot { at: at(second), ready, ..ClusterSnapshot::default() };
-            chronicle.record_event(&RunEvent::Looked(Box::new(snapshot)));
+            log.record_event(&RunEvent::Looked(Box::new(snapshot)));
         }
-        for (second, about, what) in [
-            (2, MarkerKind::FaultBegins, "a"),
-            (3, MarkerKind::Fault, "b"),
-            (12, MarkerKind::FaultEnds, "a"),
-        ] {
-            let what = what.to_owned();
-            chronicle.record_event(&RunEvent::Marked(Marker {
-                at: at(second),
-                about,
-                what,
-                whom: None,
-            }));
-        }
-        let end = chronicle.since(at(10));
+        let end = log.since(at(10));
         let seen: Vec<_> = end.snapshots().iter().map(|it| (it.at, it.ready)).collect();
         assert_eq!(seen, [(at(10), 3), (at(20), 2)]);
         let faults: Vec<_> = end.faults().iter().map(|it| (it.from, it.to)).collect();
@@ -140,20 +137,9 @@ mod tests {
 
     #[test]
     fn fault_end_closes_the_matching_span() {
-        let mut chronicle = RunLog::default();
-        let mark = |at, about, what: &str| {
-            RunEvent::Marked(Marker {
-                at: Duration::from_secs(at),
-                about,
-                what: what.to_owned(),
-                whom: None,
-            })
-        };
-        chronicle.record_event(&mark(1, MarkerKind::FaultBegins, "a"));
-        chronicle.record_event(&mark(2, MarkerKind::FaultBegins, "b"));
-        chronicle.record_event(&mark(3, MarkerKind::Fault, "c"));
-        chronicle.record_event(&mark(4, MarkerKind::FaultEnds, "b"));
-        let ends: Vec<_> = chronicle.faults().iter().map(|bar| bar.to).collect();
+        let marks =
+            [(1, FaultBegins, "a"), (2, FaultBegins, "b"), (3, Fault, "c"), (4, FaultEnds, "b")];
+        let ends: Vec<_> = log_with_marks(&marks).faults().iter().map(|bar| bar.to).collect();
         let at = |seconds| Some(Duration::from_secs(seconds));
         assert_eq!(ends, [None, at(4), at(3)]);
     }

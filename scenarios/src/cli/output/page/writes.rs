@@ -1,7 +1,5 @@
 //! Renders the operator's write calls, each with the planner rule that caused it.
 
-use std::fmt::Write;
-
 use super::{escape, format_seconds, run_log::RunLog};
 use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
 
@@ -38,9 +36,9 @@ fn join_names(names: impl Iterator<Item = String>) -> Option<String> {
 }
 
 /// Renders the table of writes. It is empty if no plan was captured, as with an operator in another process.
-pub(super) fn render_table(chronicle: &RunLog) -> String {
+pub(super) fn render_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
-    for snapshot in chronicle.snapshots() {
+    for snapshot in log.snapshots() {
         for (call, count) in cluster_writes(snapshot) {
             let rule = rule_for_call(call, &snapshot.plans);
             has_plans |= rule.is_some();
@@ -58,10 +56,8 @@ pub(super) fn render_table(chronicle: &RunLog) -> String {
     let mut html = String::from("<h2>Operator writes and their planner rules</h2>\n");
     let (earlier, last) = rows.split_at(rows.len().saturating_sub(MAX_EXPANDED_WRITES));
     if !earlier.is_empty() {
-        // Writing to a String cannot fail.
-        let _ = writeln!(
-            html,
-            "<details>\n<summary>{} earlier rows</summary>\n<table>\n{}</table>\n</details>",
+        html += &format!(
+            "<details>\n<summary>{} earlier rows</summary>\n<table>\n{}</table>\n</details>\n",
             earlier.len(),
             earlier.concat(),
         );
