@@ -15,8 +15,8 @@ use crate::scenario::Setting;
 use crate::scenario::{Environment, KubernetesSetup, Span};
 
 /// Returns the simulator options for this Kubernetes setup.
-pub(super) fn world_options(surroundings: &KubernetesSetup, seed: Seed) -> WorldOptions {
-    let environment = &surroundings.environment;
+pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions {
+    let environment = &setup.environment;
     let signed = |span: Option<Span>| {
         span.and_then(|span| SignedDuration::try_from(span.duration()).ok()).unwrap_or_default()
     };
@@ -29,10 +29,9 @@ pub(super) fn world_options(surroundings: &KubernetesSetup, seed: Seed) -> World
     let workers =
         WorkerOptions { tainted: environment.tainted, clock_skew: signed(environment.clock_skew) };
     let nodes = environment.nodes as usize;
-    WorldOptions { seed, nodes, timings, places: surroundings.places, workers }
+    WorldOptions { seed, nodes, timings, places: setup.places, workers }
 }
 
-/// Returns the latency of the simulated network.
 pub(super) fn latency(environment: &Environment) -> Latency {
     let max = environment.latency.map(Span::duration);
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
@@ -45,12 +44,12 @@ pub(super) fn check_real_time_support(
     environment: &Environment,
     runs_our_operator: bool,
 ) -> Result<(), WorldSetupError> {
-    let is_lacking = |setting: &Setting| match setting {
+    let is_unsupported = |setting: &Setting| match setting {
         Setting::Latency(_) | Setting::SnapshotTransfer(_) => true,
         Setting::TwoOperators => !runs_our_operator,
         _ => false,
     };
-    match environment.settings().find(is_lacking) {
+    match environment.settings().find(is_unsupported) {
         Some(setting) => {
             Err(WorldSetupError(format!("the world `{world}` cannot do this: {setting}")))
         }
@@ -87,7 +86,7 @@ mod tests {
     fn real_time_world_names_the_unsupported_setting() {
         let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
         assert!(check_real_time_support("process", &environment, true).is_ok());
-        let refusal = check_real_time_support("serve", &environment, false).expect_err("a refusal");
-        assert_eq!(refusal.0, "the world `serve` cannot do this: two operators share a Lease");
+        let error = check_real_time_support("serve", &environment, false).expect_err("a refusal");
+        assert_eq!(error.0, "the world `serve` cannot do this: two operators share a Lease");
     }
 }

@@ -5,20 +5,22 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError};
+use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest};
 use simulator::{
     net::{Death, HostId, Net},
     world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{planted_bug::spawn_planted_bug_tasks, replicas, simulated::OperatorStartResult};
+use super::{
+    failed_to, planted_bug::spawn_planted_bug_tasks, replicas, simulated::OperatorStartResult,
+};
 use crate::report::run::RunRequest;
 
 struct InProcessOperator {
     operator: Operator,
     net: Arc<dyn Net>,
-    stays_away: Arc<AtomicBool>,
+    held_down: Arc<AtomicBool>,
     /// Background tasks that restart the operator and run a planted bug. They are aborted on drop.
     _tasks: JoinSet<()>,
 }
@@ -26,38 +28,31 @@ struct InProcessOperator {
 pub(super) fn start(
     world: &World,
     request: &RunRequest,
-    wire: Arc<dyn Interceptor>,
+    interceptor: Arc<dyn Interceptor>,
 ) -> OperatorStartResult {
-    world
-        .install_crd()
-        .map_err(|why| WorldSetupError(format!("failed to install the CRD: {why}")))?;
+    world.install_crd().map_err(|why| failed_to("install the CRD", why))?;
     if request.scenario.surroundings.environment.two_operators {
-        return replicas::start(world, request, wire);
+        return replicas::start(world, request, interceptor);
     }
-    let operator = world.start_operator_on(operator_options(), Some(wire));
-    let operator =
-        operator.map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
-    let (mut tasks, stays_away) =
-        (spawn_planted_bug_tasks(world, request, &operator), Arc::default());
-    tasks.spawn(restart_after_each_kill(operator.clone(), Arc::clone(&stays_away)));
-    Ok(Arc::new(InProcessOperator {
-        operator,
-        net: Arc::clone(world.net()),
-        stays_away,
-        _tasks: tasks,
-    }))
+    let operator = world.start_operator_on(operator_options(), Some(interceptor));
+    let operator = operator.map_err(|why| failed_to("start the operator", why))?;
+    let mut tasks = spawn_planted_bug_tasks(world, request, &operator);
+    let held_down = Arc::default();
+    tasks.spawn(restart_after_each_kill(operator.clone(), Arc::clone(&held_down)));
+    let net = Arc::clone(world.net());
+    Ok(Arc::new(InProcessOperator { operator, net, held_down, _tasks: tasks }))
 }
 
-async fn restart_after_each_kill(operator: Operator, stays_away: Arc<AtomicBool>) {
+async fn restart_after_each_kill(operator: Operator, held_down: Arc<AtomicBool>) {
     loop {
         operator.wait_until_killed().await;
         sleep(OPERATOR_RESTART_DELAY).await;
-        restart_if_killed(&operator, &stays_away);
+        restart_if_killed(&operator, &held_down);
     }
 }
 
-fn restart_if_killed(operator: &Operator, stays_away: &AtomicBool) {
-    if operator.ended() == Some(OperatorExit::Killed) && !stays_away.load(Ordering::Relaxed) {
+fn restart_if_killed(operator: &Operator, held_down: &AtomicBool) {
+    if operator.ended() == Some(OperatorExit::Killed) && !held_down.load(Ordering::Relaxed) {
         operator.restart(operator_options());
     }
 }
@@ -85,8 +80,8 @@ impl OperatorUnderTest for InProcessOperator {
     }
 
     fn keep_away(&self, away: bool) {
-        self.stays_away.store(away, Ordering::Relaxed);
-        restart_if_killed(&self.operator, &self.stays_away);
+        self.held_down.store(away, Ordering::Relaxed);
+        restart_if_killed(&self.operator, &self.held_down);
     }
 
     fn pause(&self, paused: bool) {

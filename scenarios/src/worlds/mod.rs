@@ -18,18 +18,12 @@ mod simulated_pods;
 #[cfg(target_os = "linux")]
 mod third_party;
 
-use std::{path::Path, process::ExitCode, sync::Arc};
+use std::{fmt::Display, path::Path, process::ExitCode, sync::Arc};
 
 use chaos::{adapter::Adapter, world::WorldSetupError};
 use kube::{KubeOptions, connection::Connection, host_commands::HostCommandTable};
 #[cfg(target_os = "linux")]
-use process::EtcdBinary;
-#[cfg(target_os = "linux")]
-use process::NamespaceSandbox;
-#[cfg(target_os = "linux")]
-use process::ProcessRole;
-#[cfg(target_os = "linux")]
-use process::enter_sandbox as enter_namespaces;
+use process::{EtcdBinary, NamespaceSandbox, ProcessRole, enter_sandbox};
 #[cfg(target_os = "linux")]
 use third_party::ThirdPartyOperator;
 
@@ -94,10 +88,13 @@ pub fn prepare_world(
     }
 }
 
+fn failed_to(doing: &str, why: impl Display) -> WorldSetupError {
+    WorldSetupError(format!("failed to {doing}: {why}"))
+}
+
 fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime
-        .map_err(|error| WorldSetupError(format!("failed to start the async runtime: {error}")))?;
+    let runtime = runtime.map_err(|error| failed_to("start the async runtime", error))?;
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(Connection::open(options))?);
     let commands = options.commands.as_deref().map(HostCommandTable::from_file).transpose();
@@ -113,8 +110,7 @@ fn prepare_process(etcd: Option<&Path>) -> Result<PrepareOutcome, WorldSetupErro
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
 }
 
-/// Like [`prepare_world`], for `serve` or `process` with a third-party operator. `beside` is the command of a second
-/// build.
+/// Like [`prepare_world`], for `serve` or `process` with a third-party operator, given as shell commands.
 ///
 /// # Errors
 ///
@@ -124,26 +120,23 @@ pub fn prepare_with_operator(
     kind: WorldKind,
     etcd: Option<&Path>,
     adapter: &Arc<Adapter>,
-    (operator, beside): (&str, Option<&str>),
+    (operator, second_build): (&str, Option<&str>),
 ) -> Result<PrepareOutcome, WorldSetupError> {
-    let foreign = Box::new(ThirdPartyOperator::from_commands(adapter, operator, beside)?);
+    let foreign = Box::new(ThirdPartyOperator::from_commands(adapter, operator, second_build)?);
     if kind != WorldKind::Process {
         return prepare_in_namespaces(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
     let program = EtcdBinary::find(etcd).map_err(|error| WorldSetupError(error.to_string()))?;
-    prepare_in_namespaces(|enclosure| PreparedWorld::Process {
-        enclosure,
-        program,
-        foreign: Some(foreign),
-    })
+    let foreign = Some(foreign);
+    prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
 }
 
 #[cfg(target_os = "linux")]
 fn prepare_in_namespaces(
-    ground: impl FnOnce(NamespaceSandbox) -> PreparedWorld,
+    build_world: impl FnOnce(NamespaceSandbox) -> PreparedWorld,
 ) -> Result<PrepareOutcome, WorldSetupError> {
-    match enter_namespaces().map_err(|error| WorldSetupError(error.to_string()))? {
-        ProcessRole::Inside(enclosure) => Ok(PrepareOutcome::Here(ground(enclosure))),
+    match enter_sandbox().map_err(|error| WorldSetupError(error.to_string()))? {
+        ProcessRole::Inside(enclosure) => Ok(PrepareOutcome::Here(build_world(enclosure))),
         ProcessRole::Outside(code) => Ok(PrepareOutcome::Elsewhere(code)),
     }
 }
@@ -194,17 +187,17 @@ impl PreparedWorld {
     pub fn run(
         &self,
         request: &RunRequest,
-        tell: EventSink<'_>,
+        events: EventSink<'_>,
     ) -> Result<RunResult, WorldSetupError> {
         match self {
-            Self::Sim => sim::run(request, tell),
+            Self::Sim => sim::run(request, events),
             #[cfg(target_os = "linux")]
             Self::Process { enclosure, program, foreign } => {
-                process::run::run(enclosure, program, foreign.as_deref(), request, tell)
+                process::run::run(enclosure, program, foreign.as_deref(), request, events)
             }
             #[cfg(target_os = "linux")]
-            Self::Serve { enclosure, foreign } => serve::run(enclosure, foreign, request, tell),
-            Self::Kube { options, commands } => kube::run::run(options, commands, request, tell),
+            Self::Serve { enclosure, foreign } => serve::run(enclosure, foreign, request, events),
+            Self::Kube { options, commands } => kube::run::run(options, commands, request, events),
         }
     }
 }

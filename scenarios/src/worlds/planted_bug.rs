@@ -16,13 +16,9 @@ pub(super) fn spawn_planted_bug_tasks(
     operator: &Operator,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    if let Some(BugMechanism::Besides(slips)) = request.planted.map(|plant| plant.how) {
-        tasks.spawn(extra_action::run_extra_actions(
-            slips,
-            world.clone(),
-            operator.clone(),
-            NAMESPACE,
-        ));
+    if let Some(BugMechanism::Besides(actions)) = request.planted.map(|bug| bug.how) {
+        let (world, operator) = (world.clone(), operator.clone());
+        tasks.spawn(extra_action::run_extra_actions(actions, world, operator, NAMESPACE));
     }
     tasks
 }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError};
+use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest};
 use operator::{LeaderElectionConfig, Options};
 use parking_lot::Mutex;
 use simulator::{
@@ -15,7 +15,7 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult};
+use super::{failed_to, planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult};
 use crate::report::run::RunRequest;
 
 /// The Lease is outside the scenario's namespace, where it would count as left behind.
@@ -43,10 +43,11 @@ struct DeploymentState {
 pub(super) fn start(
     world: &World,
     request: &RunRequest,
-    wire: Arc<dyn Interceptor>,
+    interceptor: Arc<dyn Interceptor>,
 ) -> OperatorStartResult {
-    let failed = |why| WorldSetupError(format!("failed to start the operator: {why}"));
-    let first = world.start_operator_on(replica_options(0, 0), Some(wire)).map_err(failed)?;
+    let failed = |why| failed_to("start the operator", why);
+    let first =
+        world.start_operator_on(replica_options(0, 0), Some(interceptor)).map_err(failed)?;
     let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);

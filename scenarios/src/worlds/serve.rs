@@ -14,6 +14,7 @@ use simulator::{
 
 use super::{
     environment::{check_real_time_support, world_options},
+    failed_to,
     process::NamespaceSandbox,
     simulated,
     simulated_pods::PodBackend,
@@ -22,25 +23,25 @@ use super::{
 use crate::report::run::{EventSink, RunRequest, RunResult};
 
 pub(super) fn run(
-    enclosure: &NamespaceSandbox,
-    foreign: &ThirdPartyOperator,
+    sandbox: &NamespaceSandbox,
+    operator: &ThirdPartyOperator,
     request: &RunRequest,
-    tell: EventSink<'_>,
+    events: EventSink<'_>,
 ) -> Result<RunResult, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("serve", &surroundings.environment, false)?;
-    let cannot = |error: io::Error| WorldSetupError(format!("failed to start the world: {error}"));
+    let failed = |error: io::Error| failed_to("start the world", error);
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));
-        let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(cannot)?;
-        for (image, does) in &foreign.adapter.images {
-            let busybox = foreign.busybox.as_ref().filter(|_| *does == ImageBehavior::Busybox);
-            let scripts = busybox.map(|it| StandIn::Prepares(it.image(enclosure, &sim.world)));
+        let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(failed)?;
+        for (image, behavior) in &operator.adapter.images {
+            let busybox = operator.busybox.as_ref().filter(|_| *behavior == ImageBehavior::Busybox);
+            let scripts = busybox.map(|it| StandIn::Prepares(it.image(sandbox, &sim.world)));
             sim.pods.register_stand_in(image, scripts.unwrap_or(StandIn::Idles));
         }
         let pods = PodBackend::Simulated(SimPods::new(&sim, simulation.net.clone()));
-        let start = async |wire| foreign.start(&sim.world, wire).await;
-        simulated::run(&sim.world, pods, start, request, tell).await
+        let start = async |interceptor| operator.start(&sim.world, interceptor).await;
+        simulated::run(&sim.world, pods, start, request, events).await
     };
-    run_in_real_time(request.seed, body).map_err(cannot).flatten()
+    run_in_real_time(request.seed, body).map_err(failed).flatten()
 }

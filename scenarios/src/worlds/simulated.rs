@@ -32,7 +32,7 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::simulated_pods::PodBackend;
+use super::{failed_to, simulated_pods::PodBackend};
 use crate::{
     client::User,
     report::{
@@ -60,7 +60,7 @@ pub async fn run(
     pods: PodBackend,
     start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
     request: &RunRequest,
-    tell: EventSink<'_>,
+    events: EventSink<'_>,
 ) -> Result<RunResult, WorldSetupError> {
     // Dropping the `JoinSet` aborts its tasks at the end of the run.
     let mut tasks = JoinSet::new();
@@ -70,15 +70,15 @@ pub async fn run(
     let simulated = SimulatedWorld::start(world.clone(), pods, start, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
-    let outcome = runner::run_request(&user, request, tell).await;
+    let outcome = runner::run_request(&user, request, events).await;
     let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
     Ok(RunResult { outcome, trace_hash: None, trace, effort: None })
 }
 
 fn has_volume_rollback(scenario: &Scenario) -> bool {
     scenario.steps.iter().flat_map(|step| &step.instructions).any(|instruction| {
-        matches!(instruction, Instruction::Do(Action::Strike(strike))
-            if strike.fault.definition().damage == Some(DamageKind::Rollback))
+        matches!(instruction, Instruction::Do(Action::Strike(injection))
+            if injection.fault.definition().damage == Some(DamageKind::Rollback))
     })
 }
 
@@ -100,15 +100,14 @@ struct SimulatedWorld {
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,
-    wire: Arc<OperatorInterceptor>,
+    interceptor: Arc<OperatorInterceptor>,
     pods: PodBackend,
-    witness: Arc<CallRecorder>,
+    recorder: Arc<CallRecorder>,
     state: Arc<Mutex<ActiveFaultState>>,
 }
 
 #[derive(Default)]
 struct ActiveFaultState {
-    /// Whether the API server is paused.
     api_frozen: bool,
     /// The active node faults, as pairs of node name and power state.
     nodes: Vec<(String, Power)>,
@@ -122,45 +121,34 @@ impl SimulatedWorld {
         start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
         request: &RunRequest,
     ) -> Result<Self, WorldSetupError> {
-        let cannot = |doing: &str, why: &dyn std::fmt::Display| {
-            WorldSetupError(format!("failed to {doing}: {why}"))
+        let add_ons = request.scenario.surroundings.installed;
+        kubernetes.with_api(|api| api.set_admission_add_ons(add_ons));
+        let interceptor = Arc::new(OperatorInterceptor::default());
+        let inner: Arc<dyn Interceptor> = match request.planted {
+            Some(bug) => Arc::new(PlantedBugInterceptor::new(interceptor.clone(), bug)),
+            None => interceptor.clone(),
         };
-        kubernetes
-            .with_api(|api| api.set_admission_add_ons(request.scenario.surroundings.installed));
-        let wire = Arc::new(OperatorInterceptor::default());
-        let under: Arc<dyn Interceptor> = match request.planted {
-            Some(plant) => Arc::new(PlantedBugInterceptor::new(wire.clone(), plant)),
-            None => wire.clone(),
-        };
-        let inside = pods.simulated().map(|pods| pods.runtime.clone());
-        let witness = Arc::new(
-            CallRecorder::new(under, kubernetes.clone(), inside)
-                .with_adapter(request.adapter.clone()),
-        );
-        let operator = start(witness.clone()).await?;
-        let host = kubernetes
-            .net()
-            .add_host("user")
-            .map_err(|error| cannot("create the user's host", &error))?;
+        let runtime = pods.simulated().map(|pods| pods.runtime.clone());
+        let recorder = CallRecorder::new(inner, kubernetes.clone(), runtime);
+        let recorder = Arc::new(recorder.with_adapter(request.adapter.clone()));
+        let operator = start(recorder.clone()).await?;
+        let host = kubernetes.net().add_host("user");
+        let host = host.map_err(|error| failed_to("create the user's host", error))?;
         let counter = CallCounter::default();
-        let kube = kubernetes
-            .private_kube_client(host, "user", &counter)
-            .await
-            .map_err(|error| cannot("create the user's Kubernetes client", &error))?;
-        let (state, adapter) = (Arc::default(), request.adapter.clone());
-        let seed = Seed(request.seed);
+        let kube = kubernetes.private_kube_client(host, "user", &counter).await;
+        let kube = kube.map_err(|error| failed_to("create the user's Kubernetes client", error))?;
         Ok(Self {
             kubernetes,
-            seed,
+            seed: Seed(request.seed),
             host,
             kube,
             counter,
             operator,
-            adapter,
-            wire,
+            adapter: request.adapter.clone(),
+            interceptor,
             pods,
-            witness,
-            state,
+            recorder,
+            state: Arc::default(),
         })
     }
 }
@@ -214,10 +202,10 @@ impl World for SimulatedWorld {
     }
 
     fn glances(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
-        let inside = self.pods.simulated()?;
+        let simulated = self.pods.simulated()?;
         let see = |uid: &&str| {
-            let (host, glance) = inside.runtime.member_status(uid)?;
-            inside.net.is_reachable(self.host, host).then_some(glance)
+            let (host, status) = simulated.runtime.member_status(uid)?;
+            simulated.net.is_reachable(self.host, host).then_some(status)
         };
         Some(pods.iter().map(see).collect())
     }
@@ -243,7 +231,7 @@ impl World for SimulatedWorld {
     }
 
     fn destructive_calls(&self) -> Vec<DestructiveCall> {
-        self.witness.take_recorded_calls()
+        self.recorder.take_recorded_calls()
     }
 
     fn noticed(&self) -> Vec<Violation> {
@@ -256,7 +244,7 @@ impl World for SimulatedWorld {
     }
 
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
-        Ok(&self.wire)
+        Ok(&self.interceptor)
     }
 
     async fn kill_operator(&self) -> WorldResult {
@@ -314,16 +302,16 @@ impl World for SimulatedWorld {
 
     async fn power(&self, it: &ActiveFault, power: Power) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
-        let one = (it.victim.node.clone(), power);
-        state.lock().nodes.push(one.clone());
-        kubernetes.set_power(&one.0, worst_power_state(&state, &one.0));
+        let fault = (it.victim.node.clone(), power);
+        state.lock().nodes.push(fault.clone());
+        kubernetes.set_power(&fault.0, worst_power_state(&state, &fault.0));
         it.ends_by(move || {
             let mut nodes = state.lock();
-            if let Some(over) = nodes.nodes.iter().position(|it| *it == one) {
-                nodes.nodes.swap_remove(over);
+            if let Some(index) = nodes.nodes.iter().position(|it| *it == fault) {
+                nodes.nodes.swap_remove(index);
             }
             drop(nodes);
-            kubernetes.set_power(&one.0, worst_power_state(&state, &one.0));
+            kubernetes.set_power(&fault.0, worst_power_state(&state, &fault.0));
         });
         Ok(())
     }
@@ -337,8 +325,8 @@ impl World for SimulatedWorld {
 /// Returns the most severe power state among the active faults on `node`.
 fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> Power {
     let state = state.lock();
-    let lasts = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
-    let worst = [Power::Off, Power::KubeletDown, Power::OldFiles].into_iter().find(lasts);
+    let is_active = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
+    let worst = [Power::Off, Power::KubeletDown, Power::OldFiles].into_iter().find(is_active);
     worst.unwrap_or(Power::On)
 }
 

@@ -5,10 +5,7 @@
 
 use std::time::Duration;
 
-use chaos::world::{
-    ActiveFault, NAMESPACE, NetworkFault, SimPods, WorldOperationError, WorldResult,
-    unsupported_error,
-};
+use chaos::world::{ActiveFault, NAMESPACE, NetworkFault, SimPods, WorldResult, unsupported_error};
 use simulator::net::{HostId, Net};
 
 #[cfg(target_os = "linux")]
@@ -57,31 +54,31 @@ impl PodBackend {
             }
             #[cfg(target_os = "linux")]
             Self::Processes(faults) => {
-                let at_the_end = faults.clone();
-                it.ends_by(move || drop(at_the_end.resume(NAMESPACE, &pod)));
+                let for_undo = faults.clone();
+                it.ends_by(move || drop(for_undo.resume(NAMESPACE, &pod)));
                 ignore_not_found(faults.pause(NAMESPACE, &it.victim.pod))
             }
         }
     }
 
-    /// Drops or delays packets between the target member and both the other pods and the hosts in `others`.
+    /// Drops or delays packets between the target member and both the other pods and `hosts`.
     pub(super) fn inject_network_fault(
         &self,
         it: &ActiveFault,
         packets: NetworkFault,
-        others: &[HostId],
+        hosts: &[HostId],
     ) -> WorldResult {
         match (self, packets) {
             (Self::Simulated(pods), packets) => {
-                inject_simulated_network_fault(pods, it, packets, others)
+                inject_simulated_network_fault(pods, it, packets, hosts)
             }
             #[cfg(target_os = "linux")]
             (Self::Processes(faults), NetworkFault::Lost { to: true, from: true })
                 if it.victim.peer.is_none() =>
             {
-                let (at_the_end, pod) = (faults.clone(), it.victim.pod.clone());
+                let (for_undo, pod) = (faults.clone(), it.victim.pod.clone());
                 it.add_async_undo(move || {
-                    let plugged = ignore_not_found(at_the_end.plug(NAMESPACE, &pod, true));
+                    let plugged = ignore_not_found(for_undo.plug(NAMESPACE, &pod, true));
                     std::future::ready(plugged)
                 });
                 ignore_not_found(faults.plug(NAMESPACE, &it.victim.pod, false))
@@ -96,22 +93,20 @@ fn inject_simulated_network_fault(
     pods: &SimPods,
     it: &ActiveFault,
     packets: NetworkFault,
-    others: &[HostId],
+    hosts: &[HostId],
 ) -> WorldResult {
-    let Some(host) = pods.runtime.host_of(NAMESPACE, &it.victim.pod) else {
-        return Ok(());
-    };
+    let Some(host) = pods.runtime.host_of(NAMESPACE, &it.victim.pod) else { return Ok(()) };
     let (to_it, from_it) = match packets {
         NetworkFault::Lost { to, from } => (to, from),
         NetworkFault::Late => (true, true),
     };
     let peers = pods.runtime.hosts_in(NAMESPACE).into_iter().filter(|peer| *peer != host);
-    let links = peers.chain(others.iter().copied());
+    let links = peers.chain(hosts.iter().copied());
     let only = it.victim.peer.as_ref().map(|peer| pods.runtime.host_of(NAMESPACE, &peer.pod));
     let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
     let links = links.flat_map(|peer| [(to_it, peer, host), (from_it, host, peer)]);
     let links: Vec<(HostId, HostId)> =
-        links.filter(|(wanted, ..)| *wanted).map(|(_, from, to)| (from, to)).collect();
+        links.filter(|(is_affected, ..)| *is_affected).map(|(_, from, to)| (from, to)).collect();
     let net = pods.net.clone();
     for (from, to) in &links {
         match packets {
@@ -131,9 +126,7 @@ fn inject_simulated_network_fault(
 }
 
 #[cfg(target_os = "linux")]
-fn ignore_not_found<E: Into<std::io::Error>>(
-    done: Result<(), E>,
-) -> Result<(), WorldOperationError> {
+fn ignore_not_found<E: Into<std::io::Error>>(done: Result<(), E>) -> WorldResult {
     match done.map_err(Into::into) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(unsupported_error(&format!(": {error}")))

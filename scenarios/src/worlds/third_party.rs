@@ -13,6 +13,7 @@ use simulator::world::{Interceptor, World};
 use tokio::time::{Instant, sleep};
 
 use super::{
+    failed_to,
     process::{Busybox, OperatorCommands, OperatorProgram},
     simulated::OperatorStartResult,
 };
@@ -30,20 +31,20 @@ pub struct ThirdPartyOperator {
     /// The busybox binary, if the operator's pods run scripts.
     pub(super) busybox: Option<Busybox>,
     commands: OperatorCommands,
-    definitions: Vec<Value>,
+    crds: Vec<Value>,
 }
 
 impl ThirdPartyOperator {
     pub(super) fn from_commands(
         adapter: &Arc<Adapter>,
         operator: &str,
-        beside: Option<&str>,
+        second_build: Option<&str>,
     ) -> Result<Self, WorldSetupError> {
-        let words = reproduce::split(operator).unwrap_or_default();
-        let program = words.iter().map(Path::new).find(|word| word.exists());
-        let definitions = adapter.load_crds(program.unwrap_or(Path::new("")));
-        let definitions = definitions.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
-        check_crd_defined(adapter, &definitions)?;
+        let arguments = reproduce::split(operator).unwrap_or_default();
+        let program = arguments.iter().map(Path::new).find(|argument| argument.exists());
+        let crds = adapter.load_crds(program.unwrap_or(Path::new("")));
+        let crds = crds.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
+        check_crd_defined(adapter, &crds)?;
         let busybox =
             adapter.images.values().any(|it| *it == ImageBehavior::Busybox).then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
@@ -54,26 +55,24 @@ impl ThirdPartyOperator {
         })?;
         let commands = OperatorCommands {
             operator: operator.to_owned(),
-            another_build: beside.map(str::to_owned),
+            another_build: second_build.map(str::to_owned),
             environment: adapter.environment.clone(),
         };
-        Ok(Self { adapter: Arc::clone(adapter), busybox, commands, definitions })
+        Ok(Self { adapter: Arc::clone(adapter), busybox, commands, crds })
     }
 
     pub(super) async fn start(
         &self,
         world: &World,
-        wire: Arc<dyn Interceptor>,
+        interceptor: Arc<dyn Interceptor>,
     ) -> OperatorStartResult {
-        for definition in &self.definitions {
-            let name = &definition["metadata"]["name"];
-            let installed =
-                world.with_api(|api| api.install_crd(world.clock().now(), definition.clone()));
-            installed.map_err(|why| WorldSetupError(format!("failed to install {name}: {why}")))?;
+        for crd in &self.crds {
+            let name = &crd["metadata"]["name"];
+            let installed = world.with_api(|api| api.install_crd(world.clock().now(), crd.clone()));
+            installed.map_err(|why| failed_to(&format!("install {name}"), why))?;
         }
-        let operator = OperatorProgram::start(world, self.commands.clone(), Some(wire));
-        let operator = operator
-            .map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+        let operator = OperatorProgram::start(world, self.commands.clone(), Some(interceptor));
+        let operator = operator.map_err(|why| failed_to("start the operator", why))?;
         if let Err(why) = self.wait_until_running(world, &operator).await {
             let lines = operator.last_lines();
             // Include the first lines too: a flag error is printed above the usage text.
@@ -91,7 +90,7 @@ impl ThirdPartyOperator {
         world: &World,
         operator: &OperatorProgram,
     ) -> Result<(), String> {
-        let (kind, began) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
+        let (kind, started) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
         loop {
             let served = world.with_api(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
             let calls = operator.counter().calls().kubernetes;
@@ -101,23 +100,19 @@ impl ThirdPartyOperator {
                     kind.kind, kind.api_version
                 ),
                 Some(served) if served.plural != kind.plural => {
-                    return Err(format!(
-                        "the adapter needs `plural: {}` in `cluster`",
-                        served.plural
-                    ));
+                    let plural = &served.plural;
+                    return Err(format!("the adapter needs `plural: {plural}` in `cluster`"));
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
-                Some(_) => {
-                    format!(
-                        "the operator has not requested {} from the API server in KUBECONFIG",
-                        kind.plural
-                    )
-                }
+                Some(_) => format!(
+                    "the operator has not requested {} from the API server in KUBECONFIG",
+                    kind.plural
+                ),
             };
             if let Some(end) = operator.crashed() {
                 return Err(end);
             }
-            if began.elapsed() > STARTUP_TIMEOUT {
+            if started.elapsed() > STARTUP_TIMEOUT {
                 return Err(format!("after {} s {missing}", STARTUP_TIMEOUT.as_secs()));
             }
             sleep(POLL_INTERVAL).await;
@@ -125,8 +120,8 @@ impl ThirdPartyOperator {
     }
 }
 
-fn check_crd_defined(adapter: &Adapter, definitions: &[Value]) -> Result<(), WorldSetupError> {
-    let kinds = definitions.iter().map(|it| &it["spec"]).flat_map(|spec| {
+fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetupError> {
+    let kinds = crds.iter().map(|it| &it["spec"]).flat_map(|spec| {
         let versions = spec["versions"].as_array().into_iter().flatten();
         versions.map(|it| {
             format!("{} of {}/{}", spec["names"]["kind"], spec["group"], it["name"])
@@ -134,12 +129,12 @@ fn check_crd_defined(adapter: &Adapter, definitions: &[Value]) -> Result<(), Wor
         })
     });
     let (kinds, cluster): (Vec<_>, _) = (kinds.collect(), &adapter.cluster);
-    let wanted = format!("{} of {}", cluster.kind, cluster.api_version);
-    if kinds.is_empty() || kinds.contains(&wanted) {
+    let expected = format!("{} of {}", cluster.kind, cluster.api_version);
+    if kinds.is_empty() || kinds.contains(&expected) {
         return Ok(());
     }
     Err(WorldSetupError(format!(
-        "the adapter's `cluster` is {wanted}, but its `install` defines only {}",
+        "the adapter's `cluster` is {expected}, but its `install` defines only {}",
         kinds.join(", ")
     )))
 }

@@ -1,6 +1,6 @@
 //! The variables that are passed to the host's fault injection commands.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use k8s_openapi::api::core::v1::Pod;
 
@@ -18,17 +18,13 @@ pub(crate) fn pod_variables(pod: &Pod) -> CommandEnv {
         // Strip the scheme from `containerd://0123...`: the runtime expects the bare ID.
         ("CONTAINER_ID", container.map(|id| id.rsplit('/').next().unwrap_or_default().to_owned())),
     ];
-    let known = values.into_iter();
-    known.filter_map(|(name, value)| Some((name, value?))).collect()
+    values.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
 /// Returns the source address that this machine uses to reach `pod`. No packet is sent.
 pub(crate) fn local_source_address(pod: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if pod.is_ipv4() {
-        std::net::Ipv4Addr::UNSPECIFIED.into()
-    } else {
-        std::net::Ipv6Addr::UNSPECIFIED.into()
-    };
+    let any: IpAddr =
+        if pod.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;
     socket.connect(SocketAddr::new(pod, 2379)).ok()?;
     socket.local_addr().ok().map(|address| address.ip())

@@ -2,7 +2,7 @@
 //!
 //! Invariant: this process, kubectl and an operator child process all use the same cluster and credentials.
 
-use std::{io::Write, time::Duration};
+use std::{error::Error, io::Write, time::Duration};
 
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
 use kube::{
@@ -11,7 +11,7 @@ use kube::{
 };
 use tempfile::NamedTempFile;
 
-use super::KubeOptions;
+use super::{KubeOptions, request_failed};
 
 /// Time allowed for opening a connection to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,32 +35,26 @@ impl Connection {
             ))
         })?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
-        let kube = Client::try_from(config.clone()).map_err(|error| {
-            WorldSetupError(format!(
-                "failed to create a Kubernetes client: {}",
-                format_error_chain(&error)
-            ))
-        })?;
+        let kube = Client::try_from(config.clone());
+        let kube = kube.map_err(|error| request_failed("create a Kubernetes client", &error))?;
         Ok(Self { config, kube, options: options.clone() })
     }
 
     /// Returns the `--kubeconfig` and `--context` arguments that point kubectl at the same cluster.
     pub(crate) fn kubectl_arguments(&self) -> Vec<String> {
-        let mut words = Vec::new();
+        let mut arguments = Vec::new();
         if let Some(path) = &self.options.kubeconfig {
-            words.extend(["--kubeconfig".to_owned(), path.display().to_string()]);
+            arguments.extend(["--kubeconfig".to_owned(), path.display().to_string()]);
         }
         if let Some(context) = &self.options.context {
-            words.extend(["--context".to_owned(), context.clone()]);
+            arguments.extend(["--context".to_owned(), context.clone()]);
         }
-        words
+        arguments
     }
 
     /// Writes a temporary kubeconfig whose current context is the selected one, for programs that have no `--context`
     /// flag. The file is readable only by its owner and is deleted on drop.
-    pub(crate) fn write_temp_kubeconfig(
-        &self,
-    ) -> Result<NamedTempFile, Box<dyn std::error::Error>> {
+    pub(crate) fn write_temp_kubeconfig(&self) -> Result<NamedTempFile, Box<dyn Error>> {
         let mut kubeconfig = match &self.options.kubeconfig {
             Some(path) => Kubeconfig::read_from(path)?,
             None => Kubeconfig::read()?,
@@ -74,7 +68,7 @@ impl Connection {
     }
 }
 
-async fn load_config(options: &KubeOptions) -> Result<Config, Box<dyn std::error::Error>> {
+async fn load_config(options: &KubeOptions) -> Result<Config, Box<dyn Error>> {
     let choice =
         KubeConfigOptions { context: options.context.clone(), ..KubeConfigOptions::default() };
     Ok(match &options.kubeconfig {

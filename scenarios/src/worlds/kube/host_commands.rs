@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, io, path::Path, process::Stdio, time::Duration}
 
 use chaos::{
     text,
-    world::{WorldOperationError, unsupported_error},
+    world::{WorldOperationError, WorldResult, unsupported_error},
 };
 use serde::{Deserialize, Serialize};
 use tokio::{process::Command, time::timeout};
@@ -95,61 +95,47 @@ impl HostCommandTable {
             .map_err(|error| format!("{} is not a valid commands file: {error}", path.display()))
     }
 
-    /// Checks that the command is defined.
-    ///
-    /// # Errors
-    ///
-    /// Names the command to add to the `--commands` file.
-    pub(crate) fn check_defined(&self, offer: HostCommand) -> Result<(), WorldOperationError> {
-        if self.0.contains_key(&offer) {
+    /// Fails if the command is not defined, naming the command to add to the `--commands` file.
+    pub(crate) fn check_defined(&self, command: HostCommand) -> WorldResult {
+        if self.0.contains_key(&command) {
             return Ok(());
         }
-        let name = offer.name();
+        let name = command.name();
         Err(unsupported_error(&format!(
             " (this needs access to the host: define the command `{name}` in a file and pass it \
              with --commands FILE; see scenarios/README.md)"
         )))
     }
 
-    /// Runs a host command with the environment variables in `told`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the command is not defined, exits with an error, or times out.
-    pub(crate) async fn run(
-        &self,
-        offer: HostCommand,
-        told: &CommandEnv,
-    ) -> Result<(), WorldOperationError> {
-        self.check_defined(offer)?;
-        let line = &self.0[&offer];
-        let ended = timeout(COMMAND_TIMEOUT, run_shell(line, told)).await;
-        let why = match ended {
+    /// Runs a host command. Fails if it is not defined, exits with an error, or times out.
+    pub(crate) async fn run(&self, command: HostCommand, env: &CommandEnv) -> WorldResult {
+        self.check_defined(command)?;
+        let line = &self.0[&command];
+        let why = match timeout(COMMAND_TIMEOUT, run_shell(line, env)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("timed out after {} s", COMMAND_TIMEOUT.as_secs()),
         };
-        Err(WorldOperationError::Host { doing: format!("`{line}` ({})", offer.name()), why })
+        Err(WorldOperationError::Host { doing: format!("`{line}` ({})", command.name()), why })
     }
 }
 
-async fn run_shell(line: &str, told: &CommandEnv) -> io::Result<()> {
+async fn run_shell(line: &str, env: &CommandEnv) -> io::Result<()> {
     let mut command = Command::new("sh");
     command
         .args(["-c", line])
-        .envs(told.iter().map(|(name, value)| (name, value)))
+        .envs(env.iter().map(|(name, value)| (name, value)))
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
-    let child = command.spawn()?;
-    let output = child.wait_with_output().await?;
+    let output = command.spawn()?.wait_with_output().await?;
     if output.status.success() {
         return Ok(());
     }
-    let words = String::from_utf8_lossy(&output.stderr);
-    let words = words.trim().lines().last().unwrap_or("no output on stderr").to_owned();
-    Err(io::Error::other(format!("{}: {words}", output.status)))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let last_line = stderr.trim().lines().last().unwrap_or("no output on stderr");
+    Err(io::Error::other(format!("{}: {last_line}", output.status)))
 }
 
 #[cfg(test)]
@@ -167,8 +153,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("out").display().to_string();
         let commands = parse_table(&format!("node-off: echo \"${{NODE#node-}}\" > {file}"));
-        let told = vec![("NODE", "node-3".to_owned())];
-        commands.run(HostCommand::NodeOff, &told).await.expect("it runs");
+        let env = vec![("NODE", "node-3".to_owned())];
+        commands.run(HostCommand::NodeOff, &env).await.expect("it runs");
         assert_eq!(std::fs::read_to_string(file).expect("written"), "3\n");
     }
 
@@ -210,14 +196,14 @@ mod tests {
     fn an_unsupported_encoding_is_rejected_with_the_line_number() {
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         file.write_all(b"node-off: true\nnode-on: echo \x93on\x94\n").expect("written");
-        let refused = HostCommandTable::from_file(file.path()).expect_err("Windows-1252");
-        assert!(refused.contains("line 2"), "{refused}");
+        let error = HostCommandTable::from_file(file.path()).expect_err("Windows-1252");
+        assert!(error.contains("line 2"), "{error}");
     }
 
     #[test]
     fn an_unknown_command_name_is_rejected() {
-        let refused =
+        let error =
             serde_saphyr::from_str::<HostCommandTable>("node-of: true").expect_err("refused");
-        assert!(refused.to_string().contains("node-off"), "{refused}");
+        assert!(error.to_string().contains("node-off"), "{error}");
     }
 }

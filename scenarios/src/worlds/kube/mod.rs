@@ -20,4 +20,9 @@ pub(super) mod run;
 pub(crate) mod sampler;
 mod world;
 
+use chaos::{inspect::format_error_chain, world::WorldSetupError};
 pub use options::{KubeOptions, OperatorChoice, ReachChoice};
+
+fn request_failed(doing: &str, error: &kube::Error) -> WorldSetupError {
+    super::failed_to(doing, format_error_chain(error))
+}

@@ -12,10 +12,12 @@ use chaos::{
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
 use kube::{
     Api, Client,
-    api::{DeleteParams, ListParams, PostParams, PropagationPolicy},
+    api::{DeleteParams, ListParams, PostParams},
 };
 use serde_json::json;
 use tokio::time::{sleep, timeout};
+
+use super::request_failed;
 
 /// How long to wait for Kubernetes to delete everything that the run created.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,7 +26,7 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct RunNamespace {
     kube: Client,
     pub(crate) name: String,
-    ours: bool,
+    is_temporary: bool,
     /// The UIDs of the PVCs that existed before the run.
     before: BTreeSet<String>,
 }
@@ -43,21 +45,15 @@ impl RunNamespace {
         let name = name.map_err(|error| {
             let doing = given
                 .map_or("create a namespace".to_owned(), |it| format!("find the namespace {it}"));
-            WorldSetupError(format!("failed to {doing}: {}", format_error_chain(&error)))
+            request_failed(&doing, &error)
         })?;
-        let mut entered =
-            Self { kube: kube.clone(), name, ours: given.is_none(), before: BTreeSet::new() };
-        entered.before = entered.list_pvcs().await.map_or_else(
-            |error| {
-                Err(WorldSetupError(format!(
-                    "failed to list the PVCs in namespace {}: {}",
-                    entered.name,
-                    format_error_chain(&error)
-                )))
-            },
-            |found| Ok(found.into_iter().map(|(uid, _)| uid).collect()),
-        )?;
-        Ok(entered)
+        let is_temporary = given.is_none();
+        let mut namespace =
+            Self { kube: kube.clone(), name, is_temporary, before: BTreeSet::new() };
+        let doing = format!("list the PVCs in namespace {}", namespace.name);
+        let pvcs = namespace.list_pvcs().await.map_err(|error| request_failed(&doing, &error))?;
+        namespace.before = pvcs.into_iter().map(|(uid, _)| uid).collect();
+        Ok(namespace)
     }
 
     /// Fails if the namespace already has an EtcdCluster named `cluster`, which the run would mistake for its own and
@@ -67,23 +63,21 @@ impl RunNamespace {
         cluster: &str,
         adapter: Option<&Adapter>,
     ) -> Result<(), WorldSetupError> {
-        if self.ours {
+        if self.is_temporary {
             return Ok(());
         }
         let why = match cluster_api(self.kube.clone(), &self.name, adapter).get(cluster).await {
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
             Err(error) => format_error_chain(&error),
-            Ok(_) => {
-                format!(
-                    "a cluster named `{cluster}` already exists; choose another --namespace, or \
-                     omit it to use a temporary one"
-                )
-            }
+            Ok(_) => format!(
+                "a cluster named `{cluster}` already exists; choose another --namespace, or \
+                 omit it to use a temporary one"
+            ),
         };
         Err(WorldSetupError(format!("failed to run in namespace {}: {why}", self.name)))
     }
 
-    /// Deletes what the run created and waits until it is gone. `made` names the other objects, besides `cluster`,
+    /// Deletes what the run created and waits until it is gone. `pvc_owners` names the objects besides `cluster`
     /// whose PVCs are deleted.
     ///
     /// # Errors
@@ -92,30 +86,30 @@ impl RunNamespace {
     pub(crate) async fn clean_up(
         &self,
         cluster: &str,
-        made: &[&str],
+        pvc_owners: &[&str],
         adapter: Option<&Adapter>,
     ) -> Result<(), String> {
-        let by_hand = if self.ours {
+        let by_hand = if self.is_temporary {
             format!("kubectl delete namespace {}", self.name)
         } else {
             format!("kubectl delete -n {} etcdcluster {cluster}", self.name)
         };
-        let why =
-            match timeout(CLEANUP_TIMEOUT, self.delete_run_objects(cluster, made, adapter)).await {
-                Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) => format_error_chain(&error),
-                Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
-            };
+        let deletion = self.delete_run_objects(cluster, pvc_owners, adapter);
+        let why = match timeout(CLEANUP_TIMEOUT, deletion).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => format_error_chain(&error),
+            Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
+        };
         Err(format!("failed to clean up: {why}; to finish by hand, run `{by_hand}`"))
     }
 
     async fn delete_run_objects(
         &self,
         cluster: &str,
-        made: &[&str],
+        pvc_owners: &[&str],
         adapter: Option<&Adapter>,
     ) -> Result<(), kube::Error> {
-        if self.ours {
+        if self.is_temporary {
             let namespaces: Api<Namespace> = Api::all(self.kube.clone());
             ignore_not_found(namespaces.delete(&self.name, &DeleteParams::default()).await)?;
             while namespaces.get_opt(&self.name).await?.is_some() {
@@ -124,11 +118,7 @@ impl RunNamespace {
             return Ok(());
         }
         let clusters = cluster_api(self.kube.clone(), &self.name, adapter);
-        let foreground = DeleteParams {
-            propagation_policy: Some(PropagationPolicy::Foreground),
-            ..DeleteParams::default()
-        };
-        ignore_not_found(clusters.delete(cluster, &foreground).await)?;
+        ignore_not_found(clusters.delete(cluster, &DeleteParams::foreground()).await)?;
         while clusters.get_opt(cluster).await?.is_some() {
             sleep(Duration::from_millis(500)).await;
         }
@@ -136,7 +126,7 @@ impl RunNamespace {
         for (uid, name) in self.list_pvcs().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
-            if !self.before.contains(&uid) && made.iter().chain([&cluster]).any(is_named) {
+            if !self.before.contains(&uid) && pvc_owners.iter().chain([&cluster]).any(is_named) {
                 ignore_not_found(claims.delete(&name, &DeleteParams::default()).await)?;
             }
         }
@@ -146,12 +136,8 @@ impl RunNamespace {
     /// Returns the UID and name of each PVC in the namespace.
     async fn list_pvcs(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
-        let found = claims.list(&ListParams::default()).await?;
-        Ok(found
-            .items
-            .into_iter()
-            .filter_map(|claim| Some((claim.metadata.uid?, claim.metadata.name?)))
-            .collect())
+        let found = claims.list(&ListParams::default()).await?.into_iter();
+        Ok(found.filter_map(|claim| Some((claim.metadata.uid?, claim.metadata.name?))).collect())
     }
 }
 
@@ -163,13 +149,13 @@ async fn create_temp_namespace(namespaces: &Api<Namespace>) -> Result<String, ku
         },
     }))
     .map_err(kube::Error::SerdeError)?;
-    let made = namespaces.create(&PostParams::default(), &namespace).await?;
-    Ok(made.metadata.name.unwrap_or_default())
+    let created = namespaces.create(&PostParams::default(), &namespace).await?;
+    Ok(created.metadata.name.unwrap_or_default())
 }
 
 /// Treats 404 Not Found as a successful deletion.
-fn ignore_not_found<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
-    match answer {
+fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         other => other.map(drop),
     }

@@ -140,7 +140,7 @@ mod tests {
             commands: Some("kind-config/commands.yaml".into()),
             reach: ReachChoice::Forward,
         };
-        let words = ["line".to_owned()].into_iter().chain(options.to_arguments());
-        assert_eq!(Line::parse_from(words).kube, options);
+        let arguments = ["line".to_owned()].into_iter().chain(options.to_arguments());
+        assert_eq!(Line::parse_from(arguments).kube, options);
     }
 }

@@ -4,12 +4,10 @@
 //! the last known endpoints are used.
 
 use std::{
+    fmt::Debug,
     io,
     net::{IpAddr, SocketAddr},
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
 
@@ -21,7 +19,7 @@ use k8s_openapi::api::{
     discovery::v1::EndpointSlice,
 };
 use kube::{
-    Api, Resource,
+    Api, Resource, ResourceExt,
     runtime::{WatchStreamExt, reflector, reflector::Store, watcher},
 };
 use operator::{
@@ -35,10 +33,11 @@ use tonic::transport;
 
 use super::{ReachChoice, connection::Connection, port_forward::PortForwarder};
 
+const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+
 /// The connection timeout of test clients.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The timeouts of a connection to an etcd member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConnectionTimeouts {
     /// The connection timeout. A pod on a lost node never responds.
@@ -63,14 +62,14 @@ pub(crate) struct PodDialer {
     slices: Store<EndpointSlice>,
     nodes: Store<Node>,
     forwarder: PortForwarder,
-    way: OnceCell<PodAccessMode>,
+    mode: OnceCell<PodAccessMode>,
     turn: AtomicUsize,
 }
 
 impl PodDialer {
     /// Starts watching pods, EndpointSlices and nodes.
     pub(crate) fn start(connection: &Connection, namespace: &str, choice: ReachChoice) -> Self {
-        let way = match choice {
+        let mode = match choice {
             ReachChoice::Auto => OnceCell::new(),
             ReachChoice::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
             ReachChoice::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
@@ -80,14 +79,14 @@ impl PodDialer {
             slices: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),
             nodes: spawn_reflector(Api::all(connection.kube.clone())),
             forwarder: PortForwarder::new(connection.kubectl_arguments(), namespace),
-            way,
+            mode,
             turn: AtomicUsize::new(0),
         }
     }
 
     /// Returns how pods are reached, or `None` until the first connection has detected it.
     pub(crate) fn access_mode(&self) -> Option<PodAccessMode> {
-        self.way.get().copied()
+        self.mode.get().copied()
     }
 
     /// Returns the UID and IP of each pod that has an IP, sorted by pod name.
@@ -111,12 +110,8 @@ impl PodDialer {
     pub(crate) fn control_plane_node(&self) -> Option<String> {
         const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
         let nodes = self.nodes.state();
-        let has_role = |node: &&Arc<Node>| {
-            let labels = node.metadata.labels.as_ref();
-            labels.is_some_and(|labels| labels.contains_key(CONTROL_PLANE_LABEL))
-        };
-        let names = nodes.iter().filter(has_role).filter_map(|it| it.metadata.name.clone());
-        names.min()
+        let with_role = nodes.iter().filter(|it| it.labels().contains_key(CONTROL_PLANE_LABEL));
+        with_role.filter_map(|it| it.metadata.name.clone()).min()
     }
 
     /// Connects to etcd at `host:port`, where `host` is a pod IP or a Service name.
@@ -135,7 +130,7 @@ impl PodDialer {
         &self,
         host: &str,
         port: u16,
-        limits: ConnectionTimeouts,
+        timeouts: ConnectionTimeouts,
         tls: Option<&TlsClient>,
     ) -> Result<transport::Channel, Error> {
         let targets = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
@@ -144,7 +139,7 @@ impl PodDialer {
         };
         let mut last = format!("the Service {host} has no ready endpoint");
         for target in targets {
-            match self.connect(target, limits, tls).await {
+            match self.connect(target, timeouts, tls).await {
                 Ok(channel) => return Ok(channel),
                 Err(error) => last = format!("{target}: {error}"),
             }
@@ -155,18 +150,18 @@ impl PodDialer {
     async fn connect(
         &self,
         pod: SocketAddr,
-        limits: ConnectionTimeouts,
+        timeouts: ConnectionTimeouts,
         tls: Option<&TlsClient>,
     ) -> Result<transport::Channel, String> {
-        let at = match self.way.get_or_init(|| detect_access_mode(pod)).await {
+        let at = match self.mode.get_or_init(|| detect_access_mode(pod)).await {
             PodAccessMode::Direct => pod,
             PodAccessMode::Forward => self.forwarded_address(pod).await?,
         };
         let opening = member_endpoint(&at.ip().to_string(), at.port(), tls.is_some())
             .map_err(|error| format_error_chain(&error))?
-            .connect_timeout(limits.connect)
-            .http2_keep_alive_interval(limits.keep_alive)
-            .keep_alive_timeout(limits.keep_alive);
+            .connect_timeout(timeouts.connect)
+            .http2_keep_alive_interval(timeouts.keep_alive)
+            .keep_alive_timeout(timeouts.keep_alive);
         let opened = match tls {
             None => opening.connect().await,
             Some(tls) => opening.connect_with_connector(tls.connector(at)).await,
@@ -176,12 +171,12 @@ impl PodDialer {
 
     async fn forwarded_address(&self, to: SocketAddr) -> Result<SocketAddr, String> {
         let address = to.ip().to_string();
-        let holds = |pod: &Pod| {
+        let has_address = |pod: &Pod| {
             let status = pod.status.as_ref();
             let live = status.is_some_and(|it| it.phase.as_deref() == Some("Running"));
             live && status.and_then(|it| it.pod_ip.as_ref()) == Some(&address)
         };
-        let pod = self.pods.find(holds);
+        let pod = self.pods.find(has_address);
         let pod = pod.ok_or_else(|| format!("no running pod has the IP {address}"))?;
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
@@ -191,15 +186,10 @@ impl PodDialer {
     /// Returns the ready endpoints of a Service, rotated by one on each call.
     fn service_endpoints(&self, service: &str) -> Vec<SocketAddr> {
         let slices = self.slices.state();
-        let mut all: Vec<SocketAddr> = slices
+        let own = slices
             .iter()
-            .filter(|slice| {
-                let labels = slice.metadata.labels.as_ref();
-                labels.and_then(|it| it.get("kubernetes.io/service-name")).map(String::as_str)
-                    == Some(service)
-            })
-            .flat_map(|slice| ready_addresses(slice))
-            .collect();
+            .filter(|it| it.labels().get(SERVICE_NAME_LABEL).is_some_and(|name| name == service));
+        let mut all: Vec<SocketAddr> = own.flat_map(|slice| ready_addresses(slice)).collect();
         all.sort_unstable();
         all.dedup();
         if !all.is_empty() {
@@ -213,9 +203,7 @@ impl PodDialer {
 /// Returns the addresses of the slice's ready endpoints, with its first port.
 fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
     let port = slice.ports.iter().flatten().find_map(|port| port.port);
-    let Some(port) = port.and_then(|port| u16::try_from(port).ok()) else {
-        return Vec::new();
-    };
+    let Some(port) = port.and_then(|port| u16::try_from(port).ok()) else { return Vec::new() };
     let endpoints = slice.endpoints.iter().filter(|endpoint| {
         let conditions = endpoint.conditions.as_ref();
         conditions.and_then(|it| it.ready).unwrap_or(true)
@@ -248,23 +236,17 @@ async fn is_etcd_responding(pod: SocketAddr) -> bool {
     let Ok(endpoint) = transport::Endpoint::from_shared(format!("http://{pod}")) else {
         return false;
     };
-    let asked = async {
+    let request = async {
         let channel = endpoint.connect().await.ok()?;
         let client = Client::from_channel(Channel::Tonic(channel), None).await;
         client.ok()?.status().await.ok()
     };
-    timeout(CONNECT_TIMEOUT, asked).await.is_ok_and(|status| status.is_some())
+    timeout(CONNECT_TIMEOUT, request).await.is_ok_and(|status| status.is_some())
 }
 
 fn spawn_reflector<K>(api: Api<K>) -> Store<K>
 where
-    K: Resource<DynamicType = ()>
-        + Clone
-        + std::fmt::Debug
-        + DeserializeOwned
-        + Send
-        + Sync
-        + 'static,
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
     let (store, writer) = reflector::store();
     let stream = watcher(api, watcher::Config::default()).default_backoff();
@@ -285,8 +267,8 @@ mod tests {
         let address = gateway.local_addr().expect("an address");
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = gateway.accept().await {
-                let refusal = b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n";
-                let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, refusal).await;
+                let response = b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n";
+                let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, response).await;
             }
         });
         assert_eq!(detect_access_mode(address).await, PodAccessMode::Forward);

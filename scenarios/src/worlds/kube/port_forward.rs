@@ -42,13 +42,11 @@ struct PortForward {
 
 impl PortForward {
     fn is_running(&self) -> bool {
-        let mut kubectl = self.kubectl.lock();
-        matches!(kubectl.try_wait(), Ok(None))
+        matches!(self.kubectl.lock().try_wait(), Ok(None))
     }
 }
 
 impl PortForwarder {
-    /// Creates a forwarder for the pods of `namespace`.
     pub(super) fn new(mut kubectl_arguments: Vec<String>, namespace: &str) -> Self {
         kubectl_arguments.extend(["--namespace", namespace, "port-forward"].map(str::to_owned));
         Self { arguments: kubectl_arguments, runtime: Handle::current(), known: Mutex::default() }

@@ -4,14 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use chaos::{
-    inspect::{format_error_chain, kubernetes_error},
-    world::{WorldOperationError, WorldSetupError},
-};
+use chaos::world::WorldSetupError;
 use k8s_openapi::api::{core::v1::Node, storage::v1::StorageClass};
 use kube::{Api, Client, ResourceExt, api::ListParams};
 use simulator::kubernetes::control_plane::{ClusterTopology, VolumeTopology};
 
+use super::request_failed;
 use crate::scenario::{
     KubernetesSetup,
     kubernetes_setup::{CONTROL_PLANE_SENTENCE, add_on_sentences, volume_topology_sentence},
@@ -29,30 +27,26 @@ const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// Fails if the cluster lacks the setup that the scenario requires.
-pub(crate) async fn check(kube: &Client, wanted: &KubernetesSetup) -> Result<(), WorldSetupError> {
-    if let Some(what) = add_on_sentences(wanted.installed).first() {
+pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), WorldSetupError> {
+    if let Some(what) = add_on_sentences(setup.installed).first() {
         return Err(WorldSetupError(format!(
             "the world `kube` cannot do this: {what}: add-ons are never installed in a real \
              cluster; use the world `sim`"
         )));
     }
-    if let Some(setting) = wanted.environment.settings().next() {
+    if let Some(setting) = setup.environment.settings().next() {
         return Err(WorldSetupError(format!(
             "the world `kube` cannot do this: {setting}: use the world `sim`, or remove the line"
         )));
     }
-    let places = wanted.places;
+    let places = setup.places;
     if places == ClusterTopology::default() {
         return Ok(());
     }
-    let cannot = |failed: WorldOperationError| WorldSetupError(format_error_chain(&failed));
-    let (nodes, classes): (Api<Node>, Api<StorageClass>) =
-        (Api::all(kube.clone()), Api::all(kube.clone()));
-    let nodes = nodes.list(&ListParams::default()).await;
-    let nodes = nodes.map_err(|error| cannot(kubernetes_error("list the nodes", error)))?;
-    let classes = classes.list(&ListParams::default()).await;
-    let classes =
-        classes.map_err(|error| cannot(kubernetes_error("list the storage classes", error)))?;
+    let nodes = Api::<Node>::all(kube.clone()).list(&ListParams::default()).await;
+    let nodes = nodes.map_err(|error| request_failed("list the nodes", &error))?;
+    let classes = Api::<StorageClass>::all(kube.clone()).list(&ListParams::default()).await;
+    let classes = classes.map_err(|error| request_failed("list the storage classes", &error))?;
     match first_unmet_requirement(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(WorldSetupError(format!(
@@ -72,19 +66,18 @@ fn first_unmet_requirement(
         return Some(CONTROL_PLANE_SENTENCE);
     }
     let is_default = |class: &&StorageClass| {
-        let said = class.annotations().get(DEFAULT_CLASS_ANNOTATION);
-        said.is_some_and(|said| said == "true")
+        class.annotations().get(DEFAULT_CLASS_ANNOTATION).is_some_and(|it| it == "true")
     };
     let class = classes.iter().find(is_default);
     let provisioner = class.map_or("", |class| class.provisioner.as_str());
     let zones: BTreeSet<&String> =
         nodes.iter().filter_map(|it| it.labels().get(ZONE_LABEL)).collect();
-    let there = match places.volumes {
+    let is_met = match places.volumes {
         VolumeTopology::Everywhere => true,
         VolumeTopology::Node => LOCAL_PROVISIONERS.contains(&provisioner),
         VolumeTopology::Zone => ZONAL_PROVISIONERS.contains(&provisioner) && zones.len() > 1,
     };
-    if there { None } else { volume_topology_sentence(places.volumes) }
+    if is_met { None } else { volume_topology_sentence(places.volumes) }
 }
 
 fn has_control_plane_taint(node: &Node) -> bool {

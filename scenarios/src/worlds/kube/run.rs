@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use simulator::clock::Clock;
 use tokio::{
+    runtime::Builder,
     signal::unix::{Signal, SignalKind, signal},
     time::sleep,
 };
@@ -40,6 +41,7 @@ use crate::{
         run::{EventSink, RunEvent, RunRequest, RunResult},
     },
     runner,
+    worlds::failed_to,
 };
 
 /// The time that an interrupted run gets to finish. It may be stuck on a frozen API server.
@@ -54,24 +56,21 @@ pub fn run(
     options: &KubeOptions,
     commands: &HostCommandTable,
     request: &RunRequest,
-    tell: EventSink<'_>,
+    events: EventSink<'_>,
 ) -> Result<RunResult, WorldSetupError> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .map_err(|error| WorldSetupError(format!("failed to start the world: {error}")))?;
-    let ran = runtime.block_on(run_with_cleanup(options, commands, request, tell));
+    let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime = runtime.map_err(|error| failed_to("start the world", error))?;
+    let result = runtime.block_on(run_with_cleanup(options, commands, request, events));
     // Do not wait for watches that are stuck on an unresponsive API server.
     runtime.shutdown_background();
-    ran
+    result
 }
 
 async fn run_with_cleanup(
     options: &KubeOptions,
     commands: &HostCommandTable,
     request: &RunRequest,
-    tell: EventSink<'_>,
+    events: EventSink<'_>,
 ) -> Result<RunResult, WorldSetupError> {
     let scenario = &request.scenario;
     // Listen before creating anything, so that a signal during setup is not lost.
@@ -83,39 +82,39 @@ async fn run_with_cleanup(
     namespace
         .check_cluster_name_is_free(&scenario.cluster.name, request.adapter.as_deref())
         .await?;
-    let settled = tokio::select! {
-        settled = set_up_world(options, commands, &connection, &namespace, request) => settled,
+    let set_up = tokio::select! {
+        set_up = set_up_world(options, commands, &connection, &namespace, request) => set_up,
         () = signals.next() => Err(WorldSetupError("the run was interrupted".to_owned())),
     };
-    let (lived, unmended) = match settled {
+    let (outcome, unhealed) = match set_up {
         Ok((world, user)) => {
             let parts = (&*world, &user);
-            let living =
-                AssertUnwindSafe(run_scenario(&connection, &namespace, parts, tell, request));
-            let lived = tokio::select! {
-                lived = living.catch_unwind() => lived,
+            let running =
+                AssertUnwindSafe(run_scenario(&connection, &namespace, parts, events, request));
+            let outcome = tokio::select! {
+                outcome = running.catch_unwind() => outcome,
                 () = wait_for_interrupt(&mut signals, &world.interrupted) => Ok(Ok(RunResult::crashed("the run was interrupted".to_owned(), Duration::ZERO))),
             };
-            (lived, user.heal_all_faults().await)
+            (outcome, user.heal_all_faults().await)
         }
-        Err(cannot) => (Ok(Err(cannot)), Vec::new()),
+        Err(error) => (Ok(Err(error)), Vec::new()),
     };
-    for why in unmended {
+    for why in unhealed {
         eprintln!("{why}");
     }
-    let passed = matches!(&lived, Ok(Ok(ran)) if ran.outcome.verdict == Verdict::Pass);
+    let passed = matches!(&outcome, Ok(Ok(result)) if result.outcome.verdict == Verdict::Pass);
     if options.keep && !passed {
         eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
-        let left = tokio::select! {
-            left = namespace.clean_up(&scenario.cluster.name, &OBJECTS_WITH_PVCS, request.adapter.as_deref()) => left,
+        let cleaned = tokio::select! {
+            cleaned = namespace.clean_up(&scenario.cluster.name, &OBJECTS_WITH_PVCS, request.adapter.as_deref()) => cleaned,
             () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
         };
-        if let Err(why) = left {
+        if let Err(why) = cleaned {
             eprintln!("{why}");
         }
     }
-    lived.unwrap_or_else(|panic| resume_unwind(panic))
+    outcome.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Creates the world and the user for a run in its namespace.
@@ -129,27 +128,22 @@ async fn set_up_world(
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let (kube, namespace) = (connection.kube.clone(), namespace.name.as_str());
-    let reach = Arc::new(PodDialer::start(connection, namespace, options.reach));
-    let wire = Arc::new(OperatorInterceptor::default());
-    let (choice, calls) = (&options.operator, wire.clone());
+    let dialer = Arc::new(PodDialer::start(connection, namespace, options.reach));
+    let interceptor = Arc::new(OperatorInterceptor::default());
+    let (choice, calls) = (&options.operator, interceptor.clone());
     let operator =
-        Operator::find_or_start(choice, connection, namespace, &reach, calls, adapter.as_deref())
+        Operator::find_or_start(choice, connection, namespace, &dialer, calls, adapter.as_deref())
             .await?;
+    let cluster = &scenario.cluster.name;
     let world = Arc::new(KubeWorld {
-        sampler: StatusSampler::start(
-            kube.clone(),
-            namespace,
-            &scenario.cluster.name,
-            clock,
-            adapter.clone(),
-        ),
+        sampler: StatusSampler::start(kube.clone(), namespace, cluster, clock, adapter.clone()),
         adapter: adapter.clone(),
         kube,
         namespace: namespace.to_owned(),
         commands: commands.clone(),
-        reach,
+        dialer,
         operator: Arc::new(operator),
-        wire,
+        interceptor,
         clock,
         tasks: Mutex::default(),
         interrupted: Arc::default(),
@@ -163,31 +157,31 @@ async fn run_scenario(
     connection: &Connection,
     namespace: &RunNamespace,
     (world, user): (&KubeWorld, &User),
-    tell: EventSink<'_>,
+    events: EventSink<'_>,
     request: &RunRequest,
 ) -> Result<RunResult, WorldSetupError> {
-    let say = |tell: EventSink<'_>, what: String| {
+    let log = |events: EventSink<'_>, what: String| {
         let at = world.clock.elapsed();
-        tell(RunEvent::Happened(TimelineEntry { at, what }));
+        events(RunEvent::Happened(TimelineEntry { at, what }));
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
-    say(tell, format!("{server}, namespace {}; {operator}", namespace.name));
-    let outcome = runner::run_request(user, request, tell).await;
-    say(tell, sampling_summary(world));
+    log(events, format!("{server}, namespace {}; {operator}", namespace.name));
+    let outcome = runner::run_request(user, request, events).await;
+    log(events, sampling_summary(world));
     Ok(RunResult { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
 /// Summarizes the status samples, and how the pods were reached.
 fn sampling_summary(world: &KubeWorld) -> String {
     let found = world.sampler.results();
-    let way = match world.reach.access_mode() {
+    let mode = match world.dialer.access_mode() {
         Some(PodAccessMode::Direct) => "directly by IP address",
         Some(PodAccessMode::Forward) => "through kubectl port-forward",
         None => "at no time",
     };
     format!(
         "status sampled {} times ({} without a response): READY exceeded the number of running \
-         pods for at most {} ms; pods were reached {way}",
+         pods for at most {} ms; pods were reached {mode}",
         found.samples,
         found.unanswered,
         found.longest_false.as_millis(),
@@ -211,11 +205,8 @@ struct SignalListener {
 
 impl SignalListener {
     fn listen() -> Result<Self, WorldSetupError> {
-        let listen = |kind| {
-            signal(kind).map_err(|error| {
-                WorldSetupError(format!("failed to install signal handlers: {error}"))
-            })
-        };
+        let listen =
+            |kind| signal(kind).map_err(|error| failed_to("install signal handlers", error));
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,

@@ -24,11 +24,10 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.
 pub(crate) struct StatusSampler {
-    found: Arc<Mutex<SamplingResults>>,
+    results: Arc<Mutex<SamplingResults>>,
     task: tokio::task::JoinHandle<()>,
 }
 
-/// The accumulated results of status sampling.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SamplingResults {
     /// The number of samples that were checked.
@@ -54,19 +53,14 @@ impl StatusSampler {
         clock: Clock,
         adapter: Option<Arc<Adapter>>,
     ) -> Self {
-        let found = Arc::default();
-        let sampling = run_sampling_loop(
-            (kube, namespace.to_owned(), cluster.to_owned()),
-            clock,
-            adapter,
-            Arc::clone(&found),
-        );
-        Self { found, task: tokio::spawn(sampling) }
+        let results = Arc::default();
+        let target = (kube, namespace.to_owned(), cluster.to_owned());
+        let sampling = run_sampling_loop(target, clock, adapter, Arc::clone(&results));
+        Self { results, task: tokio::spawn(sampling) }
     }
 
-    /// Returns the results so far.
     pub(crate) fn results(&self) -> SamplingResults {
-        self.found.lock().clone()
+        self.results.lock().clone()
     }
 }
 
@@ -74,20 +68,17 @@ async fn run_sampling_loop(
     (kube, namespace, cluster): (Client, String, String),
     clock: Clock,
     adapter: Option<Arc<Adapter>>,
-    found: Arc<Mutex<SamplingResults>>,
+    results: Arc<Mutex<SamplingResults>>,
 ) {
-    let mut judge = SampleChecker::default();
+    let mut checker = SampleChecker::default();
     let mut ticks = interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let read =
-            timeout(SAMPLE_TIMEOUT, read_sample(&kube, &namespace, &cluster, adapter.as_deref()))
-                .await;
-        let look =
-            read.ok().and_then(Result::ok).map(|look| Observation { at: clock.elapsed(), ..look });
-        let mut found = found.lock();
-        judge.check_sample(look.as_ref(), &mut found);
+        let read = read_sample(&kube, &namespace, &cluster, adapter.as_deref());
+        let sample = timeout(SAMPLE_TIMEOUT, read).await.ok().and_then(Result::ok);
+        let sample = sample.map(|sample| Observation { at: clock.elapsed(), ..sample });
+        checker.check_sample(sample.as_ref(), &mut results.lock());
     }
 }
 
@@ -100,7 +91,6 @@ async fn read_sample(
     let resource = inspect::status::get_cluster(kube.clone(), namespace, cluster, adapter).await?;
     let pods = inspect::pods::list_members(kube.clone(), namespace, cluster, adapter).await?;
     Ok(Observation {
-        at: Duration::ZERO,
         resource: resource.map(|(resource, _)| resource),
         pods: pods.into_iter().map(|(pod, _)| pod).collect(),
         ..Observation::default()
@@ -114,18 +104,19 @@ struct SampleChecker {
 }
 
 impl SampleChecker {
-    fn check_sample(&mut self, look: Option<&Observation>, found: &mut SamplingResults) {
-        let Some(look) = look else {
-            found.unanswered += 1;
+    fn check_sample(&mut self, sample: Option<&Observation>, results: &mut SamplingResults) {
+        let Some(sample) = sample else {
+            results.unanswered += 1;
             *self = Self::default();
             return;
         };
-        found.samples += 1;
-        let evidence = self.rule.judge(look);
-        found.longest_false = found.longest_false.max(self.rule.longest_overcount());
+        results.samples += 1;
+        let evidence = self.rule.judge(sample);
+        results.longest_false = results.longest_false.max(self.rule.longest_overcount());
         // Report a continuous violation only once.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
-            found.violations.push(Violation { invariant: self.rule.name(), at: look.at, evidence });
+            let (invariant, at) = (self.rule.name(), sample.at);
+            results.violations.push(Violation { invariant, at, evidence });
         }
         self.violated = evidence.is_some();
     }
@@ -146,28 +137,28 @@ mod tests {
         }
     }
 
-    fn check_samples(looks: &[Option<Observation>]) -> SamplingResults {
-        let (mut judge, mut found) = (SampleChecker::default(), SamplingResults::default());
-        for look in looks {
-            judge.check_sample(look.as_ref(), &mut found);
+    fn check_samples(samples: &[Option<Observation>]) -> SamplingResults {
+        let (mut checker, mut results) = (SampleChecker::default(), SamplingResults::default());
+        for sample in samples {
+            checker.check_sample(sample.as_ref(), &mut results);
         }
-        found
+        results
     }
 
     #[test]
     fn a_persistently_wrong_status_is_one_violation_with_its_duration() {
-        let looks: Vec<_> = (0..30).map(|i| Some(observation(i * 200, 3, 2))).collect();
-        let found = check_samples(&looks);
-        assert_eq!(found.violations.len(), 1);
-        assert_eq!(found.longest_false, Duration::from_millis(29 * 200));
+        let samples: Vec<_> = (0..30).map(|i| Some(observation(i * 200, 3, 2))).collect();
+        let results = check_samples(&samples);
+        assert_eq!(results.violations.len(), 1);
+        assert_eq!(results.longest_false, Duration::from_millis(29 * 200));
     }
 
     #[test]
     fn a_failed_sample_resets_the_timer() {
-        let found =
+        let results =
             check_samples(&[Some(observation(0, 3, 2)), None, Some(observation(9000, 3, 2))]);
-        assert!(found.violations.is_empty());
-        assert_eq!((found.samples, found.unanswered), (2, 1));
-        assert_eq!(found.longest_false, Duration::ZERO);
+        assert!(results.violations.is_empty());
+        assert_eq!((results.samples, results.unanswered), (2, 1));
+        assert_eq!(results.longest_false, Duration::ZERO);
     }
 }

@@ -46,10 +46,10 @@ pub(crate) struct KubeWorld {
     pub(crate) kube: kube::Client,
     pub(crate) namespace: String,
     pub(crate) commands: HostCommandTable,
-    pub(crate) reach: Arc<PodDialer>,
+    pub(crate) dialer: Arc<PodDialer>,
     pub(crate) operator: Arc<Operator>,
     /// Intercepts the operator's calls, if it runs in this process.
-    pub(crate) wire: Arc<OperatorInterceptor>,
+    pub(crate) interceptor: Arc<OperatorInterceptor>,
     pub(crate) adapter: Option<Arc<Adapter>>,
     pub(crate) sampler: StatusSampler,
     pub(crate) clock: Clock,
@@ -65,24 +65,24 @@ impl KubeWorld {
         &self,
         it: &ActiveFault,
         (begin, end): (HostCommand, HostCommand),
-        told: CommandEnv,
+        env: CommandEnv,
     ) -> WorldResult {
         self.commands.check_defined(begin)?;
-        self.register_undo_command(it, end, told.clone())?;
-        self.commands.run(begin, &told).await
+        self.register_undo_command(it, end, env.clone())?;
+        self.commands.run(begin, &env).await
     }
 
     fn register_undo_command(
         &self,
         it: &ActiveFault,
         end: HostCommand,
-        told: CommandEnv,
+        env: CommandEnv,
     ) -> WorldResult {
         self.commands.check_defined(end)?;
         let commands = Arc::new(self.commands.clone());
         it.add_async_undo(move || {
-            let (commands, told) = (Arc::clone(&commands), told.clone());
-            async move { commands.run(end, &told).await }
+            let (commands, env) = (Arc::clone(&commands), env.clone());
+            async move { commands.run(end, &env).await }
         });
         Ok(())
     }
@@ -93,32 +93,32 @@ impl KubeWorld {
         let pod = pods.get(&it.victim.pod).await;
         let pod =
             pod.map_err(|error| kubernetes_error(&format!("read pod {}", it.victim.pod), error))?;
-        let mut told = self.common_variables();
-        told.extend(pod_variables(&pod));
-        Ok(told)
+        let mut env = self.common_variables();
+        env.extend(pod_variables(&pod));
+        Ok(env)
     }
 
     /// Returns the variables that every host command receives.
     fn common_variables(&self) -> CommandEnv {
-        let mut told = vec![
+        let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
-            ("NODES", self.reach.node_names().join(" ")),
+            ("NODES", self.dialer.node_names().join(" ")),
         ];
-        told.extend(self.reach.control_plane_node().map(|node| ("CONTROL_PLANE", node)));
-        told
+        env.extend(self.dialer.control_plane_node().map(|node| ("CONTROL_PLANE", node)));
+        env
     }
 
     /// Returns the addresses that a partitioned member cannot reach: the other pods in the namespace, the operator and
     /// this machine.
     fn partition_peers(&self, own: IpAddr) -> Vec<IpAddr> {
-        let addresses = self.reach.pod_ips();
-        let mut others: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
-        others.extend(self.operator.pod_ips());
-        others.extend(local_source_address(own));
-        others.retain(|other| *other != own);
-        others.sort_unstable();
-        others.dedup();
-        others
+        let addresses = self.dialer.pod_ips();
+        let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
+        peers.extend(self.operator.pod_ips());
+        peers.extend(local_source_address(own));
+        peers.retain(|other| *other != own);
+        peers.sort_unstable();
+        peers.dedup();
+        peers
     }
 }
 
@@ -146,9 +146,9 @@ impl World for KubeWorld {
         port: u16,
         tls: Option<&TlsClient>,
     ) -> BoxFuture<Result<Client, String>> {
-        let (reach, host, tls) = (Arc::clone(&self.reach), host.to_owned(), tls.cloned());
+        let (dialer, host, tls) = (Arc::clone(&self.dialer), host.to_owned(), tls.cloned());
         Box::pin(async move {
-            let dialled = reach.dial(&host, port, tls.as_ref()).await;
+            let dialled = dialer.dial(&host, port, tls.as_ref()).await;
             dialled.map_err(|error| format_error_chain(&error))
         })
     }
@@ -181,10 +181,8 @@ impl World for KubeWorld {
     }
 
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
-        let is_seen = self.operator.is_in_process();
-        is_seen
-            .then_some(&self.wire)
-            .ok_or_else(|| unsupported_error(" (supported with --operator in-process)"))
+        let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
+        interceptor.ok_or_else(|| unsupported_error(" (supported with --operator in-process)"))
     }
 
     async fn kill_operator(&self) -> WorldResult {
@@ -210,21 +208,13 @@ impl World for KubeWorld {
     }
 
     async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
-        self.run_with_undo(
-            it,
-            (HostCommand::ApiKill, HostCommand::ApiStart),
-            self.common_variables(),
-        )
-        .await
+        let commands = (HostCommand::ApiKill, HostCommand::ApiStart);
+        self.run_with_undo(it, commands, self.common_variables()).await
     }
 
     async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
-        self.run_with_undo(
-            it,
-            (HostCommand::ApiFreeze, HostCommand::ApiThaw),
-            self.common_variables(),
-        )
-        .await
+        let commands = (HostCommand::ApiFreeze, HostCommand::ApiThaw);
+        self.run_with_undo(it, commands, self.common_variables()).await
     }
 
     async fn kill(&self, it: &ActiveFault) -> WorldResult {
@@ -233,52 +223,43 @@ impl World for KubeWorld {
     }
 
     async fn freeze(&self, it: &ActiveFault) -> WorldResult {
-        self.run_with_undo(
-            it,
-            (HostCommand::Pause, HostCommand::Resume),
-            self.victim_variables(it).await?,
-        )
-        .await
+        let commands = (HostCommand::Pause, HostCommand::Resume);
+        self.run_with_undo(it, commands, self.victim_variables(it).await?).await
     }
 
     /// Partitions the member. Its own node still reaches it, so probes keep passing, as when an overlay network fails.
     async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
-        let NetworkFault::Lost { to, from } = packets else {
-            return Err(unsupported_error(""));
-        };
+        let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
         self.commands.check_defined(HostCommand::Cut)?;
-        let addresses = self.reach.pod_ips();
+        let addresses = self.dialer.pod_ips();
         let own = addresses.iter().find(|(uid, _)| *uid == it.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
-            WorldOperationError::Etcd(format!(
-                "cannot partition pod {}: it has no IP address",
-                it.victim.pod
-            ))
+            let pod = &it.victim.pod;
+            WorldOperationError::Etcd(format!("cannot partition pod {pod}: it has no IP address"))
         })?;
         self.register_undo_command(it, HostCommand::Heal, self.common_variables())?;
         for other in self.partition_peers(own) {
-            let is_at_it = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
-            if it.victim.peer.as_ref().is_some_and(|peer| !is_at_it(&peer.uid)) {
+            let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
+            if it.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
                 continue;
             }
-            for (_, from, to) in
-                [(to, other, own), (from, own, other)].into_iter().filter(|(wanted, ..)| *wanted)
-            {
-                let mut told = self.common_variables();
-                told.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
-                self.commands.run(HostCommand::Cut, &told).await?;
+            let directions = [(to, other, own), (from, own, other)].into_iter();
+            for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
+                let mut env = self.common_variables();
+                env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
+                self.commands.run(HostCommand::Cut, &env).await?;
             }
         }
         Ok(())
     }
 
     async fn power(&self, it: &ActiveFault, power: Power) -> WorldResult {
-        let offers = match power {
+        let commands = match power {
             Power::Off => (HostCommand::NodeOff, HostCommand::NodeOn),
             Power::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
             Power::OldFiles | Power::On => return Err(unsupported_error("")),
         };
-        self.run_with_undo(it, offers, self.victim_variables(it).await?).await
+        self.run_with_undo(it, commands, self.victim_variables(it).await?).await
     }
 
     /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its

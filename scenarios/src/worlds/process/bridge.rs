@@ -36,7 +36,7 @@ impl BridgeFactory {
         host: HostId,
         tap: Option<ClientTap>,
     ) -> io::Result<OwnedFd> {
-        let (namespace, (listeners, questions)) = network::create_loopback_namespace(|| {
+        let (namespace, (listeners, dns_socket)) = network::create_loopback_namespace(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
             Ok((Gateway::PORTS.map(listen), net::UdpSocket::bind((CLUSTER_DNS, dns::PORT))?))
         })?;
@@ -45,23 +45,20 @@ impl BridgeFactory {
         for listener in listeners {
             let listener = listener?;
             listener.set_nonblocking(true)?;
-            let accepting = self.clone().accept_connections(
-                TcpListener::from_std(listener)?,
-                host,
-                gateway.clone(),
-            );
+            let listener = TcpListener::from_std(listener)?;
+            let accepting = self.clone().accept_connections(listener, host, gateway.clone());
             self.net.spawn(host, Box::pin(accepting));
         }
-        questions.set_nonblocking(true)?;
-        self.net.spawn(host, Box::pin(self.clone().serve_dns(UdpSocket::from_std(questions)?)));
+        dns_socket.set_nonblocking(true)?;
+        self.net.spawn(host, Box::pin(self.clone().serve_dns(UdpSocket::from_std(dns_socket)?)));
         Ok(namespace)
     }
 
     async fn accept_connections(self, listener: TcpListener, host: HostId, gateway: Gateway) {
         while let Ok((caller, _)) = listener.accept().await {
-            let carrying = gateway.clone().proxy_connection(caller);
+            let proxying = gateway.clone().proxy_connection(caller);
             // A broken connection affects only the client that opened it.
-            self.net.spawn(host, Box::pin(async { drop(carrying.await) }));
+            self.net.spawn(host, Box::pin(async { drop(proxying.await) }));
         }
     }
 

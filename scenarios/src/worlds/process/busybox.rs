@@ -23,8 +23,7 @@ use super::{
     NamespaceSandbox,
     bind::host_path,
     bridge::BridgeFactory,
-    container,
-    container::{ContainerSpec, KillOnDrop},
+    container::{self, ContainerSpec, KillOnDrop},
     image,
     sandbox::{DNS_SEARCH_DOMAINS, resolv_conf},
 };
@@ -50,13 +49,9 @@ impl Busybox {
 
     /// Returns a container image for `world` that runs busybox.
     #[must_use]
-    pub fn image(&self, enclosure: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
-        let disk = enclosure.disk().to_owned();
-        Box::new(BusyboxImage {
-            busybox: self.clone(),
-            disk,
-            bridges: BridgeFactory::from_world(world),
-        })
+    pub fn image(&self, sandbox: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
+        let (disk, bridges) = (sandbox.disk().to_owned(), BridgeFactory::from_world(world));
+        Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
     /// Writes the container's root filesystem. Busybox is mounted at the etcd binary's path, and each applet is a
@@ -106,31 +101,31 @@ impl BusyboxImage {
     ) -> io::Result<ScriptProcess> {
         let root = tempfile::tempdir_in(&self.disk)?;
         self.busybox.write_root_filesystem(root.path(), &program)?;
-        let usual = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
-        let usual = usual.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let launch = ContainerSpec {
+        let defaults = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
+        let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let spec = ContainerSpec {
             network: self.bridges.create_namespace(host, None)?,
-            env: usual.chain(program.env).collect(),
+            env: defaults.chain(program.env).collect(),
             hostname: label,
             root: root.path().to_owned(),
             binds: image::bind_mounts(&self.busybox.program)?,
             argv: program.argv,
         };
         let (ended, exit) = oneshot::channel();
-        let process = launch.start(|_| (), move |code| _ = ended.send(code))?;
+        let process = spec.start(|_| (), move |code| _ = ended.send(code))?;
         let owned = KillOnDrop(process.clone());
         let work = async move {
             let code = exit.await.unwrap_or(-1);
             drop(owned);
             OneShotExit { code, words: String::new() }
         };
-        let errand = OneShotProcess::start(&*self.bridges.net, host, Box::pin(work));
-        Ok(ScriptProcess { errand, process, root, scratch: program.disks.into_keys().collect() })
+        let task = OneShotProcess::start(&*self.bridges.net, host, Box::pin(work));
+        Ok(ScriptProcess { task, process, root, scratch: program.disks.into_keys().collect() })
     }
 }
 
 struct ScriptProcess {
-    errand: OneShotProcess,
+    task: OneShotProcess,
     process: container::Process,
     root: TempDir,
     /// Mount paths of the pod's scratch volumes.
@@ -139,11 +134,11 @@ struct ScriptProcess {
 
 impl Process for ScriptProcess {
     fn terminate(&self) {
-        self.errand.terminate();
+        self.task.terminate();
     }
 
     fn exited(&self) -> BoxFuture<i32> {
-        self.errand.exited()
+        self.task.exited()
     }
 
     fn logs(&self) -> Vec<String> {
@@ -153,9 +148,8 @@ impl Process for ScriptProcess {
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
         let (mut files, mut folders) = (BTreeMap::new(), self.scratch.clone());
         while let Some(folder) = folders.pop() {
-            for entry in
-                fs::read_dir(host_path(self.root.path(), &folder)).into_iter().flatten().flatten()
-            {
+            let entries = fs::read_dir(host_path(self.root.path(), &folder));
+            for entry in entries.into_iter().flatten().flatten() {
                 let path = format!("{folder}/{}", entry.file_name().display());
                 match entry.file_type() {
                     Ok(kind) if kind.is_dir() => folders.push(path),

@@ -30,7 +30,6 @@ use super::{bind::BindMount, image};
 /// Maximum number of output lines kept per process.
 const MAX_LOG_LINES: usize = 10_000;
 
-/// The configuration of a container process.
 #[derive(Debug)]
 pub(super) struct ContainerSpec {
     pub(super) network: OwnedFd,

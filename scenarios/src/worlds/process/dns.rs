@@ -59,14 +59,9 @@ fn serve_queries(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
     let mut packet = [0; 4096];
     loop {
         // Ignore per-datagram errors, such as ECONNREFUSED from a client that has exited.
-        let Ok((length, client)) = socket.recv_from(&mut packet) else {
-            continue;
-        };
+        let Ok((length, client)) = socket.recv_from(&mut packet) else { continue };
         let current = names.lock().clone();
-        let question = packet.get(..length).zip(current);
-        if let Some(reply) =
-            question.and_then(|(question, names)| build_response(question, &*names))
-        {
+        if let Some(reply) = current.and_then(|names| build_response(&packet[..length], &*names)) {
             let _ = socket.send_to(&reply, client);
         }
     }
@@ -74,14 +69,14 @@ fn serve_queries(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
 
 /// Builds the response to one datagram. Returns `None` if it is not a DNS query.
 pub(super) fn build_response(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
-    let question = Message::from_vec(packet).ok()?;
-    if question.metadata.message_type != MessageType::Query {
+    let request = Message::from_vec(packet).ok()?;
+    if request.metadata.message_type != MessageType::Query {
         return None;
     }
-    let mut reply = Message::response(question.metadata.id, question.metadata.op_code);
+    let mut reply = Message::response(request.metadata.id, request.metadata.op_code);
     reply.metadata.authoritative = true;
-    reply.metadata.recursion_desired = question.metadata.recursion_desired;
-    for query in &question.queries {
+    reply.metadata.recursion_desired = request.metadata.recursion_desired;
+    for query in &request.queries {
         add_answers(&mut reply, query, names);
         reply.add_query(query.clone());
     }
@@ -127,10 +122,10 @@ mod tests {
     }
 
     fn resolve_query(name: &str, kind: RecordType) -> Message {
-        let mut question = Message::new(7, MessageType::Query, OpCode::Query);
-        question.add_query(Query::query(Name::from_str(name).unwrap(), kind));
-        Message::from_vec(&build_response(&question.to_vec().unwrap(), &SinglePodResolver).unwrap())
-            .unwrap()
+        let mut request = Message::new(7, MessageType::Query, OpCode::Query);
+        request.add_query(Query::query(Name::from_str(name).unwrap(), kind));
+        let reply = build_response(&request.to_vec().unwrap(), &SinglePodResolver).unwrap();
+        Message::from_vec(&reply).unwrap()
     }
 
     #[test]

@@ -9,7 +9,6 @@ use std::{
     process::Command,
 };
 
-/// Environment variable that holds the path of the etcd executable.
 const ETCD_BIN_ENV: &str = "ETCD_BIN";
 
 /// An etcd executable on this machine that has answered `--version`.
@@ -61,11 +60,10 @@ impl EtcdBinary {
         variable: Option<&OsStr>,
         search: Option<&OsStr>,
     ) -> Result<Self, FindEtcdError> {
-        let variable = variable.filter(|value| !value.is_empty()).map(Path::new);
         if let Some(path) = option {
             return Self::from_path(path, "--etcd");
         }
-        if let Some(path) = variable {
+        if let Some(path) = variable.filter(|value| !value.is_empty()).map(Path::new) {
             return Self::from_path(path, ETCD_BIN_ENV);
         }
         let installed = search.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
@@ -76,18 +74,18 @@ impl EtcdBinary {
     }
 
     fn from_path(path: &Path, named_by: &'static str) -> Result<Self, FindEtcdError> {
-        let no =
+        let not_etcd =
             |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by, reason };
-        let found = fs::canonicalize(path).map_err(|error| no(error.to_string()))?;
-        let text = version_output(&found).map_err(|error| no(error.to_string()))?;
+        let found = fs::canonicalize(path).map_err(|error| not_etcd(error.to_string()))?;
+        let text = version_output(&found).map_err(|error| not_etcd(error.to_string()))?;
         let version = parse_version(&text)
-            .ok_or_else(|| no("its --version output contains no etcd version".to_owned()))?;
+            .ok_or_else(|| not_etcd("its --version output contains no etcd version".to_owned()))?;
         Ok(Self { path: found, version: version.to_owned() })
     }
 }
 
 fn is_executable(path: &Path) -> bool {
-    fs::metadata(path).is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
+    fs::metadata(path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
 }
 
 fn version_output(path: &Path) -> io::Result<String> {
@@ -95,8 +93,8 @@ fn version_output(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn parse_version(answer: &str) -> Option<&str> {
-    answer.lines().find_map(|line| line.strip_prefix("etcd Version: ")).map(str::trim)
+fn parse_version(output: &str) -> Option<&str> {
+    output.lines().find_map(|line| line.strip_prefix("etcd Version: ")).map(str::trim)
 }
 
 #[cfg(test)]

@@ -52,18 +52,14 @@ impl ProcessFaultInjector {
     /// Sends `SIGSTOP` to every process of the pod. Connections are still accepted but get no response.
     ///
     /// # Errors
-    ///
     /// When there is no such pod.
     pub fn pause(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
-        self.with_pod(namespace, name, |pod| {
-            pod.running_processes().for_each(Process::freeze);
-        })
+        self.with_pod(namespace, name, |pod| pod.running_processes().for_each(Process::freeze))
     }
 
     /// Sends `SIGCONT` to every process of the pod.
     ///
     /// # Errors
-    ///
     /// When there is no such pod.
     pub fn resume(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.signal_pod(namespace, name, Signal::SIGCONT)
@@ -72,7 +68,6 @@ impl ProcessFaultInjector {
     /// Deletes the contents of a persistent volume, even if a process is using it.
     ///
     /// # Errors
-    ///
     /// When the directory cannot be emptied.
     pub fn wipe_volume(&self, volume: &str) -> io::Result<()> {
         let folder = self.pods.lock().volume_dir(volume);
@@ -91,7 +86,6 @@ impl ProcessFaultInjector {
     /// the pods' current IPs.
     ///
     /// # Errors
-    ///
     /// When a pod is missing or the netlink request fails.
     pub fn cut(&self, from: (&str, &str), to: (&str, &str)) -> io::Result<OneWayPartition> {
         let (from, to) = (self.pod_ip(from)?, self.pod_ip(to)?);
@@ -102,7 +96,6 @@ impl ProcessFaultInjector {
     /// Removes a one-way network partition.
     ///
     /// # Errors
-    ///
     /// When the netlink request fails.
     pub fn heal(&self, cut: &OneWayPartition) -> io::Result<()> {
         network::remove_blackhole_rule(cut.from, cut.to)
@@ -111,7 +104,6 @@ impl ProcessFaultInjector {
     /// Brings the pod's network link up or down.
     ///
     /// # Errors
-    ///
     /// When there is no such pod or the netlink request fails.
     pub fn plug(&self, namespace: &str, name: &str, plugged: bool) -> io::Result<()> {
         self.with_pod(namespace, name, |pod| pod.network.set_link_up(plugged))?

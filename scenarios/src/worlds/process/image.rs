@@ -60,11 +60,11 @@ impl ImageRegistry {
             )));
         };
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {
-            let there: Vec<_> = self.0.iter().map(ToString::to_string).collect();
+            let available: Vec<_> = self.0.iter().map(ToString::to_string).collect();
             failed(format!(
                 "failed to pull \"{reference}\": only {} available; pass the path of etcd \
                  {version} with --etcd",
-                there.join(", ")
+                available.join(", ")
             ))
         })
     }

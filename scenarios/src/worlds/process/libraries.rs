@@ -56,7 +56,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("etcd");
         std::fs::write(&script, "#!/bin/sh\n# long enough for a header\n").unwrap();
-        let refused = required_library_dirs(&script).unwrap_err();
-        assert!(refused.to_string().contains("ELF"), "{refused}");
+        let error = required_library_dirs(&script).unwrap_err();
+        assert!(error.to_string().contains("ELF"), "{error}");
     }
 }

@@ -54,7 +54,6 @@ impl PodNetwork {
     /// Brings the pod's link up or down. While it is down, packets are dropped as if the node had failed.
     pub(super) fn set_link_up(&self, plugged: bool) -> io::Result<()> {
         let link = LinkUnspec::new_with_name(&self.link);
-        let ip = self.ip;
         with_netlink(None, async |netlink| {
             if !plugged {
                 return netlink.link().set(link.down().build()).execute().await;
@@ -62,7 +61,7 @@ impl PodNetwork {
             let index = link_index(&netlink, &self.link).await?;
             netlink.link().set(link.up().build()).execute().await?;
             // The kernel removed the route when the link went down.
-            add_pod_route(&netlink, index, ip).await
+            add_pod_route(&netlink, index, self.ip).await
         })
     }
 }
@@ -125,22 +124,15 @@ pub(super) fn create_loopback_namespace<T: Send>(
 /// Silently drops all packets from `from` to `to`, in that direction only.
 pub(super) fn add_blackhole_rule(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
     with_netlink(None, async |netlink| {
-        netlink
-            .rule()
-            .add()
-            .v4()
-            .source_prefix(from, 32)
-            .destination_prefix(to, 32)
-            .action(RuleAction::Blackhole)
-            .execute()
-            .await
+        let rule = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
+        rule.action(RuleAction::Blackhole).execute().await
     })
 }
 
 pub(super) fn remove_blackhole_rule(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
     with_netlink(None, async |netlink| {
-        let wanted = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
-        let rule = wanted.action(RuleAction::Blackhole).message_mut().clone();
+        let request = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
+        let rule = request.action(RuleAction::Blackhole).message_mut().clone();
         netlink.rule().del(rule).execute().await
     })
 }
@@ -171,10 +163,10 @@ fn new_namespace() -> io::Result<OwnedFd> {
     })
 }
 
-/// Runs `talk` with a netlink connection to `namespace`, or to the sandbox's namespace if `None`.
+/// Runs `action` with a netlink connection to `namespace`, or to the sandbox's namespace if `None`.
 fn with_netlink<T: Send>(
     namespace: Option<&OwnedFd>,
-    talk: impl AsyncFnOnce(Handle) -> Result<T, rtnetlink::Error> + Send,
+    action: impl AsyncFnOnce(Handle) -> Result<T, rtnetlink::Error> + Send,
 ) -> io::Result<T> {
     run_on_new_thread(move || {
         if let Some(namespace) = namespace {
@@ -184,7 +176,7 @@ fn with_netlink<T: Send>(
         runtime.block_on(async {
             let (connection, netlink, _) = rtnetlink::new_connection()?;
             tokio::spawn(connection);
-            talk(netlink).await.map_err(to_io_error)
+            action(netlink).await.map_err(to_io_error)
         })
     })
 }
@@ -200,7 +192,7 @@ fn run_on_new_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io
 
 fn to_io_error(error: rtnetlink::Error) -> io::Error {
     match error {
-        rtnetlink::Error::NetlinkError(answer) => answer.to_io(),
+        rtnetlink::Error::NetlinkError(message) => message.to_io(),
         other => io::Error::other(other.to_string()),
     }
 }

@@ -49,17 +49,17 @@ pub struct OperatorCommands {
 }
 
 pub struct OperatorProgram {
-    lives: Arc<OperatorSupervisor>,
-    supervisor: AbortHandle,
+    supervisor: Arc<OperatorSupervisor>,
+    task: AbortHandle,
 }
 
 struct OperatorSupervisor {
     world: World,
     host: HostId,
     commands: OperatorCommands,
-    wire: Option<Arc<dyn Interceptor>>,
+    interceptor: Option<Arc<dyn Interceptor>>,
     counter: CallCounter,
-    stays_away: watch::Sender<bool>,
+    held_down: watch::Sender<bool>,
     state: Mutex<SupervisorState>,
     lines: Arc<Mutex<VecDeque<String>>>,
 }
@@ -70,7 +70,7 @@ struct SupervisorState {
     is_paused: bool,
     was_killed: bool,
     /// The time of the last kill, and the operator's write count at that time.
-    last_death: Option<(Instant, u64)>,
+    last_kill: Option<(Instant, u64)>,
     crash: Option<String>,
 }
 
@@ -84,27 +84,27 @@ impl OperatorProgram {
     pub fn start(
         world: &World,
         commands: OperatorCommands,
-        wire: Option<Arc<dyn Interceptor>>,
+        interceptor: Option<Arc<dyn Interceptor>>,
     ) -> io::Result<Self> {
         let (world, host) = (world.clone(), world.net().add_host("operator")?);
-        let (counter, stays_away, state, lines) = Default::default();
-        let lives = Arc::new(OperatorSupervisor {
+        let (counter, held_down, state, lines) = Default::default();
+        let supervisor = Arc::new(OperatorSupervisor {
             world,
             host,
             commands,
-            wire,
+            interceptor,
             counter,
-            stays_away,
+            held_down,
             state,
             lines,
         });
-        let supervisor = tokio::spawn(Arc::clone(&lives).supervise()).abort_handle();
-        Ok(Self { lives, supervisor })
+        let task = tokio::spawn(Arc::clone(&supervisor).supervise()).abort_handle();
+        Ok(Self { supervisor, task })
     }
 
     fn shut_down(&self) {
-        self.supervisor.abort();
-        self.lives.kill();
+        self.task.abort();
+        self.supervisor.kill();
     }
 }
 
@@ -116,8 +116,8 @@ impl Drop for OperatorProgram {
 
 impl OperatorSupervisor {
     async fn supervise(self: Arc<Self>) {
-        let mut stays_away = self.stays_away.subscribe();
-        while stays_away.wait_for(|it| !it).await.is_ok() {
+        let mut held_down = self.held_down.subscribe();
+        while held_down.wait_for(|it| !it).await.is_ok() {
             let end = match self.spawn_process() {
                 Ok(exit) => format!("the operator exited with code {}", exit.await.unwrap_or(-1)),
                 Err(error) => format!("failed to start the operator: {error}"),
@@ -129,9 +129,9 @@ impl OperatorSupervisor {
 
     fn spawn_process(self: &Arc<Self>) -> io::Result<oneshot::Receiver<i32>> {
         self.state.lock().was_killed = false;
-        let lives = Arc::downgrade(self);
-        let die = move || lives.upgrade().iter().for_each(|lives| lives.kill());
-        let tap = self.wire.clone().map(|wire| ClientTap::new(self.counter.clone(), wire, die));
+        let supervisor = Arc::downgrade(self);
+        let die = move || supervisor.upgrade().iter().for_each(|it| it.kill());
+        let tap = self.interceptor.clone().map(|it| ClientTap::new(self.counter.clone(), it, die));
         let network = BridgeFactory::from_world(&self.world).create_namespace(self.host, tap)?;
         let pod = OperatorPod {
             name: format!("operator-{}", self.host.0),
@@ -177,7 +177,7 @@ impl OperatorSupervisor {
     fn kill(&self) {
         let mut state = self.state.lock();
         (state.process, state.was_killed) = (None, true);
-        state.last_death = Some((Instant::now(), self.write_count()));
+        state.last_kill = Some((Instant::now(), self.write_count()));
         drop(state);
         self.world.net().kill(self.host, Death::Process);
     }
@@ -185,35 +185,35 @@ impl OperatorSupervisor {
 
 impl OperatorUnderTest for OperatorProgram {
     fn host(&self) -> HostId {
-        self.lives.host
+        self.supervisor.host
     }
 
     fn counter(&self) -> &CallCounter {
-        &self.lives.counter
+        &self.supervisor.counter
     }
 
     fn crashed(&self) -> Option<String> {
-        self.lives.state.lock().crash.take()
+        self.supervisor.state.lock().crash.take()
     }
 
     fn is_dead(&self) -> bool {
-        let state = self.lives.state.lock();
+        let state = self.supervisor.state.lock();
         let stands_by = |(at, writes): (Instant, u64)| {
-            at.elapsed() < LEASE_ACQUIRE_TIMEOUT && writes == self.lives.write_count()
+            at.elapsed() < LEASE_ACQUIRE_TIMEOUT && writes == self.supervisor.write_count()
         };
-        state.was_killed || state.last_death.is_some_and(stands_by)
+        state.was_killed || state.last_kill.is_some_and(stands_by)
     }
 
     fn kill(&self) {
-        self.lives.kill();
+        self.supervisor.kill();
     }
 
     fn keep_away(&self, away: bool) {
-        self.lives.stays_away.send_replace(away);
+        self.supervisor.held_down.send_replace(away);
     }
 
     fn pause(&self, paused: bool) {
-        let mut state = self.lives.state.lock();
+        let mut state = self.supervisor.state.lock();
         state.is_paused = paused;
         if let Some(KillOnDrop(process)) = &state.process {
             process.signal_group(if paused { Signal::SIGSTOP } else { Signal::SIGCONT });
@@ -227,18 +227,16 @@ impl OperatorUnderTest for OperatorProgram {
 
 impl ExternalOperator for OperatorProgram {
     fn last_lines(&self) -> Vec<String> {
-        self.lives.lines.lock().iter().cloned().collect()
+        self.supervisor.lines.lock().iter().cloned().collect()
     }
 
     fn run_beside(&self, it: &ActiveFault, another_build: bool) -> WorldResult {
-        let mut commands = self.lives.commands.clone();
+        let mut commands = self.supervisor.commands.clone();
         if another_build {
-            commands.operator = commands
-                .another_build
-                .take()
-                .ok_or_else(|| unsupported_error(" (pass --beside COMMAND to enable it)"))?;
+            let missing = || unsupported_error(" (pass --beside COMMAND to enable it)");
+            commands.operator = commands.another_build.take().ok_or_else(missing)?;
         }
-        let other = Self::start(&self.lives.world, commands, None);
+        let other = Self::start(&self.supervisor.world, commands, None);
         let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
         it.ends_by(move || other.shut_down());
         Ok(())

@@ -37,12 +37,12 @@ impl SandboxError {
     }
 
     pub(super) fn from_failed_step(step: &'static str, source: io::Error) -> Self {
-        let refused = matches!(
+        let is_denied = matches!(
             source.raw_os_error().map(Errno::from_raw),
             Some(Errno::EPERM | Errno::EACCES | Errno::ENOSPC)
         );
         let setting = |path: &str| fs::read_to_string(path).ok();
-        let advice = if refused { permission_advice(setting) } else { String::new() };
+        let advice = if is_denied { permission_advice(setting) } else { String::new() };
         Self::Refused { step, source, advice }
     }
 }
@@ -60,12 +60,12 @@ fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
          create one",
     );
     let mut found = false;
-    for (name, closed, open) in USER_NAMESPACE_SYSCTLS {
+    for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {
         let path = format!("/proc/sys/{}", name.replace('.', "/"));
-        if setting(&path).is_some_and(|value| value.trim() == closed) {
+        if setting(&path).is_some_and(|value| value.trim() == blocking) {
             found = true;
             // Writing to a `String` cannot fail.
-            let _ = write!(text, "\n  {name} is {closed}: sudo sysctl -w {name}={open}");
+            let _ = write!(text, "\n  {name} is {blocking}: sudo sysctl -w {name}={allowing}");
         }
     }
     text.push_str("\n  or run this command as root");
@@ -84,10 +84,8 @@ mod tests {
         let text = permission_advice(|path| {
             (path == "/proc/sys/kernel/apparmor_restrict_unprivileged_userns").then(|| "1\n".into())
         });
-        assert!(
-            text.contains("sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"),
-            "{text}"
-        );
+        let remedy = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
+        assert!(text.contains(remedy), "{text}");
         assert!(!text.contains("unprivileged_userns_clone"), "{text}");
         assert!(text.contains("as root"), "{text}");
     }

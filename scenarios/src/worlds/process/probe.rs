@@ -30,21 +30,19 @@ mod tests {
     use super::*;
     use simulator::runtime::probe::get;
 
-    async fn probe_mock_server(answer: Option<&'static [u8]>) -> Result<u16, String> {
+    async fn probe_mock_server(response: Option<&'static [u8]>) -> Result<u16, String> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let Some(answer) = answer else {
-                return std::future::pending().await;
-            };
+            let Some(response) = response else { return std::future::pending().await };
             let mut request = Vec::new();
             // Read the whole request: closing with unread bytes would reset the connection.
             while !request.ends_with(b"\r\n\r\n") {
                 stream.read_buf(&mut request).await.unwrap();
             }
             assert!(request.starts_with(b"GET /health HTTP/1.1\r\n"));
-            stream.write_all(answer).await.unwrap();
+            stream.write_all(response).await.unwrap();
         });
         let probe = HttpProbe { port, path: "/health".into(), timeout_seconds: 1 };
         let to = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -54,10 +52,8 @@ mod tests {
     #[tokio::test]
     async fn returns_any_http_status() {
         assert_eq!(probe_mock_server(Some(b"HTTP/1.1 200 OK\r\n\r\n")).await, Ok(200));
-        assert_eq!(
-            probe_mock_server(Some(b"HTTP/1.1 503 Service Unavailable\r\n\r\n")).await,
-            Ok(503)
-        );
+        let unavailable = b"HTTP/1.1 503 Service Unavailable\r\n\r\n";
+        assert_eq!(probe_mock_server(Some(unavailable)).await, Ok(503));
     }
 
     #[tokio::test]

@@ -23,7 +23,7 @@ use crate::{
     scenario::kubernetes_setup::MESH_SENTENCE,
     worlds::{
         environment::{check_real_time_support, world_options},
-        in_process_operator, simulated,
+        failed_to, in_process_operator, simulated,
         simulated_pods::PodBackend,
         third_party::ThirdPartyOperator,
     },
@@ -35,74 +35,60 @@ use crate::{
 ///
 /// Fails if the world cannot start.
 pub fn run(
-    enclosure: &NamespaceSandbox,
+    sandbox: &NamespaceSandbox,
     program: &EtcdBinary,
-    foreign: Option<&ThirdPartyOperator>,
+    third_party: Option<&ThirdPartyOperator>,
     request: &RunRequest,
-    tell: EventSink<'_>,
+    events: EventSink<'_>,
 ) -> Result<RunResult, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
-    check_real_time_support("process", &surroundings.environment, foreign.is_none())?;
+    check_real_time_support("process", &surroundings.environment, third_party.is_none())?;
     if surroundings.installed.mesh {
         let what = format!("the world `process` cannot do this: {MESH_SENTENCE}");
         return Err(WorldSetupError(what));
     }
-    let cannot = |error: io::Error| WorldSetupError(format!("failed to start the world: {error}"));
+    let failed = |error: io::Error| failed_to("start the world", error);
     let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(cannot)?;
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     runtime.block_on(async {
         let options = world_options(surroundings, Seed(request.seed));
-        let started = ProcessWorld::start(enclosure, program, options).await;
-        let started = started.map_err(cannot)?;
-        let pods = PodBackend::Processes(started.faults);
-        let start = async |wire| match foreign {
-            Some(foreign) => foreign.start(&started.world, wire).await,
-            None => in_process_operator::start(&started.world, request, wire),
+        let (world, faults) = start_world(sandbox, program, options).await.map_err(failed)?;
+        let pods = PodBackend::Processes(faults);
+        let start = async |interceptor| match third_party {
+            Some(third_party) => third_party.start(&world, interceptor).await,
+            None => in_process_operator::start(&world, request, interceptor),
         };
-        simulated::run(&started.world, pods, start, request, tell).await
+        simulated::run(&world, pods, start, request, events).await
     })
 }
 
 /// The maximum number of trace lines kept in memory.
 const MAX_TRACE_LINES: usize = 1_000_000;
 
-/// A running simulated Kubernetes whose pods are real etcd processes.
-struct ProcessWorld {
-    world: World,
-    /// Handle for injecting faults into the etcd processes.
-    faults: ProcessFaultInjector,
-}
-
-impl ProcessWorld {
-    /// Starts a world in `enclosure`, which can hold only one at a time. `program` is the binary that etcd containers
-    /// run.
-    async fn start(
-        enclosure: &NamespaceSandbox,
-        program: &EtcdBinary,
-        options: WorldOptions,
-    ) -> io::Result<Self> {
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "a real-time world starts at the wall-clock time"
-        )]
-        let clock = Clock::starting_at(Timestamp::now());
-        let trace = Trace::new(clock, MAX_TRACE_LINES);
-        let platform = Platform {
-            net: Arc::new(LoopbackNet::with_addresses(harness_addresses(), trace.clone())),
-            clock,
-            trace: trace.clone(),
-        };
-        let mut faults = None;
-        let runtime = |context: RuntimeContext| {
-            enclosure.answer_with(context.resolver);
-            let programs = vec![program.clone()];
-            let runtime = ProcessRuntime::new(enclosure, programs, clock, trace, context.wake);
-            faults = Some(runtime.faults());
-            runtime
-        };
-        let world = World::start(options, platform, runtime).await?;
-        let faults = faults
-            .ok_or_else(|| io::Error::other("the world did not create a container runtime"))?;
-        Ok(Self { world, faults })
-    }
+/// Starts a world in `sandbox`, which can hold only one at a time. Its etcd containers run `program`.
+async fn start_world(
+    sandbox: &NamespaceSandbox,
+    program: &EtcdBinary,
+    options: WorldOptions,
+) -> io::Result<(World, ProcessFaultInjector)> {
+    #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
+    let clock = Clock::starting_at(Timestamp::now());
+    let trace = Trace::new(clock, MAX_TRACE_LINES);
+    let platform = Platform {
+        net: Arc::new(LoopbackNet::with_addresses(harness_addresses(), trace.clone())),
+        clock,
+        trace: trace.clone(),
+    };
+    let mut faults = None;
+    let runtime = |context: RuntimeContext| {
+        sandbox.answer_with(context.resolver);
+        let programs = vec![program.clone()];
+        let runtime = ProcessRuntime::new(sandbox, programs, clock, trace, context.wake);
+        faults = Some(runtime.faults());
+        runtime
+    };
+    let world = World::start(options, platform, runtime).await?;
+    let faults =
+        faults.ok_or_else(|| io::Error::other("the world did not create a container runtime"))?;
+    Ok((world, faults))
 }

@@ -28,10 +28,9 @@ use super::{
     bind::BindMount,
     container::{ContainerSpec, Process},
     etcd_binary::EtcdBinary,
-    files, image,
-    image::ImageRegistry,
-    network,
-    network::PodNetwork,
+    files,
+    image::{self, ImageRegistry},
+    network::{self, PodNetwork},
     probe,
     sandbox::{NamespaceSandbox, resolv_conf},
 };
@@ -40,7 +39,7 @@ use super::{
 pub struct ProcessRuntime {
     pub(super) pods: Arc<Mutex<PodRegistry>>,
     images: ImageRegistry,
-    news: ObservationQueue,
+    queue: ObservationQueue,
     executor: Handle,
 }
 
@@ -88,14 +87,14 @@ impl ProcessRuntime {
     /// Only one runtime may exist at a time. Call this inside the tokio runtime that is to run the probes.
     #[must_use]
     pub fn new(
-        enclosure: &NamespaceSandbox,
+        sandbox: &NamespaceSandbox,
         programs: Vec<EtcdBinary>,
         clock: Clock,
         trace: Trace,
         wake: Arc<Notify>,
     ) -> Self {
         let pods = PodRegistry {
-            disk: enclosure.disk().to_owned(),
+            disk: sandbox.disk().to_owned(),
             by_uid: BTreeMap::new(),
             addresses: PodIpAllocator::default(),
             next_pod: 0,
@@ -104,7 +103,7 @@ impl ProcessRuntime {
         Self {
             pods: Arc::new(Mutex::new(pods)),
             images: ImageRegistry::new(programs),
-            news: ObservationQueue { observations: Arc::default(), clock, trace, wake },
+            queue: ObservationQueue { observations: Arc::default(), clock, trace, wake },
             executor: Handle::current(),
         }
     }
@@ -136,12 +135,11 @@ impl ContainerRuntime for ProcessRuntime {
 
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
         let program = self.images.pull(&container.image)?.path.clone();
-        self.pods.lock().start_container(pod_uid, container, &program, &self.news).map_err(
-            |error| StartFailed {
-                reason: "RunContainerError".into(),
-                message: format!("failed to start container {}: {error}", container.name),
-            },
-        )
+        let started = self.pods.lock().start_container(pod_uid, container, &program, &self.queue);
+        started.map_err(|error| StartFailed {
+            reason: "RunContainerError".into(),
+            message: format!("failed to start container {}: {error}", container.name),
+        })
     }
 
     fn refresh_files(
@@ -170,29 +168,26 @@ impl ContainerRuntime for ProcessRuntime {
 
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64) {
         let ip = self.pods.lock().pod_of_container(container).map(|pod| pod.network.ip());
-        let (news, asked) = (self.news.clone(), probe.clone());
+        let (queue, request) = (self.queue.clone(), probe.clone());
         self.executor.spawn(async move {
             let result = match ip {
                 Some(ip) => {
-                    let to = SocketAddr::from((ip, asked.port));
-                    get(probe::connect(to), to, &asked).await
+                    let to = SocketAddr::from((ip, request.port));
+                    get(probe::connect(to), to, &request).await
                 }
                 None => Err("the pod is gone".to_owned()),
             };
-            news.push(Observation::Probed { container, token, result });
+            queue.push(Observation::Probed { container, token, result });
         });
     }
 
     fn observe(&mut self) -> Vec<Observation> {
-        std::mem::take(&mut *self.news.observations.lock())
+        std::mem::take(&mut *self.queue.observations.lock())
     }
 
     fn logs(&self, container: ContainerId) -> Vec<String> {
-        self.pods
-            .lock()
-            .find_container(container)
-            .map(|it| it.process.log_lines())
-            .unwrap_or_default()
+        let pods = self.pods.lock();
+        pods.find_container(container).map(|it| it.process.log_lines()).unwrap_or_default()
     }
 
     fn delete_volume(&mut self, volume: &str) {
@@ -208,9 +203,9 @@ impl PodRegistry {
         };
         let ip = self.addresses.allocate(&sandbox.node).ok_or(io::ErrorKind::AddrNotAvailable)?;
         self.next_pod += 1;
-        let made = network::create_pod_network(self.next_pod, ip)
+        let created = network::create_pod_network(self.next_pod, ip)
             .and_then(|network| Pod::new(sandbox, network, &self.disk));
-        match made {
+        match created {
             Ok(pod) => {
                 place.insert(pod);
                 Ok(ip.into())
@@ -223,9 +218,7 @@ impl PodRegistry {
     }
 
     fn remove_pod(&mut self, uid: &str) {
-        let Some(pod) = self.by_uid.remove(uid) else {
-            return;
-        };
+        let Some(pod) = self.by_uid.remove(uid) else { return };
         for started in pod.containers.values() {
             started.process.signal(nix::sys::signal::Signal::SIGKILL);
         }
@@ -241,25 +234,20 @@ impl PodRegistry {
         uid: &str,
         container: &Container,
         program: &Path,
-        news: &ObservationQueue,
+        queue: &ObservationQueue,
     ) -> io::Result<ContainerId> {
         let volumes = self.disk.join("volumes");
         let pod = self.by_uid.get_mut(uid).ok_or(io::ErrorKind::NotFound)?;
         self.next_container += 1;
         let id = ContainerId(self.next_container);
-        let (launch, files) = pod.prepare_container(id, container, program, &volumes)?;
-        let (trace, news) = (news.trace.clone(), news.clone());
+        let (spec, files) = pod.prepare_container(id, container, program, &volumes)?;
+        let (trace, queue) = (queue.trace.clone(), queue.clone());
         let who = format!("{}/{}", pod.sandbox.name, container.name);
         let on_line = move |line: &str| trace.record(&who, line);
-        let process = launch.start(on_line, move |code| {
-            let at = news.clock.now();
-            news.push(Observation::Exited {
-                container: id,
-                code,
-                // Memory limits are not enforced in this world.
-                out_of_memory: false,
-                at,
-            });
+        let process = spec.start(on_line, move |code| {
+            let at = queue.clock.now();
+            // Memory limits are not enforced in this world.
+            queue.push(Observation::Exited { container: id, code, out_of_memory: false, at });
         })?;
         pod.containers.insert(id, StartedContainer { process, files });
         Ok(id)
@@ -273,11 +261,9 @@ impl PodRegistry {
         self.by_uid.values().find(|pod| pod.containers.contains_key(&container))
     }
 
-    /// Looks up a pod by namespace and name.
     pub(super) fn find_by_name(&self, namespace: &str, name: &str) -> Option<&Pod> {
-        self.by_uid
-            .values()
-            .find(|pod| pod.sandbox.namespace == namespace && pod.sandbox.name == name)
+        let mut pods = self.by_uid.values();
+        pods.find(|pod| pod.sandbox.namespace == namespace && pod.sandbox.name == name)
     }
 
     /// Returns the host directory of a persistent volume.
@@ -301,7 +287,6 @@ impl Pod {
         Ok(Self { sandbox: sandbox.clone(), network, folder, containers: BTreeMap::new() })
     }
 
-    /// Returns the pod's running processes.
     pub(super) fn running_processes(&self) -> impl Iterator<Item = &Process> {
         self.containers.values().map(|it| &it.process).filter(|process| process.is_running())
     }
@@ -338,7 +323,7 @@ impl Pod {
             }
             binds.push(BindMount { source, target: target.clone(), read_only });
         }
-        let launch = ContainerSpec {
+        let spec = ContainerSpec {
             network: self.network.namespace()?,
             hostname: self.sandbox.hostname.clone(),
             root,
@@ -346,7 +331,7 @@ impl Pod {
             argv: image::argv(container),
             env: self.environment(container),
         };
-        Ok((launch, files))
+        Ok((spec, files))
     }
 
     fn environment(&self, container: &Container) -> BTreeMap<String, String> {

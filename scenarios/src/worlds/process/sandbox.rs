@@ -39,14 +39,10 @@ pub struct NamespaceSandbox {
 impl NamespaceSandbox {
     /// Initialises the sandbox if this process was started inside one. Returns `None` on the host.
     pub(super) fn init_if_inside() -> Result<Option<Self>, SandboxError> {
-        let Some(supervisor) =
-            env::var(SUPERVISOR_PID_ENV).ok().and_then(|pid| pid.parse::<u32>().ok())
-        else {
+        let supervisor = env::var(SUPERVISOR_PID_ENV).ok().and_then(|pid| pid.parse::<u32>().ok());
+        let Some(supervisor) = supervisor.filter(|_| std::process::id() == 1) else {
             return Ok(None);
         };
-        if std::process::id() != 1 {
-            return Ok(None);
-        }
         // Undo the signal mask inherited from the supervisor.
         SigSet::all()
             .thread_unblock()
@@ -110,9 +106,7 @@ fn use_cluster_dns(disk: &Path) -> io::Result<()> {
     ];
     for (target, content) in settings {
         // If the host lacks the file, libc queries 127.0.0.1, where the DNS server also listens.
-        let Ok(target) = fs::canonicalize(target) else {
-            continue;
-        };
+        let Ok(target) = fs::canonicalize(target) else { continue };
         let source = disk.join(target.file_name().unwrap_or_default());
         fs::write(&source, content)?;
         mount(Some(&source), &target, None::<&str>, MsFlags::MS_BIND, None::<&str>)?;

@@ -52,8 +52,8 @@ pub enum ProcessRole {
 ///
 /// If this user may not create namespaces. The message says how to allow it.
 pub fn enter_sandbox() -> Result<ProcessRole, SandboxError> {
-    if let Some(enclosure) = NamespaceSandbox::init_if_inside()? {
-        return Ok(ProcessRole::Inside(enclosure));
+    if let Some(sandbox) = NamespaceSandbox::init_if_inside()? {
+        return Ok(ProcessRole::Inside(sandbox));
     }
     create_namespaces()?;
     supervise().map(ProcessRole::Outside).map_err(|source| SandboxError::Start { source })
@@ -109,18 +109,18 @@ fn supervise() -> io::Result<ExitCode> {
     }
     let mut child = spawn_sandboxed()?;
     let command = Pid::from_raw(child.id().cast_signed());
-    let mut asked_to_end = None;
+    let mut forwarded = None;
     loop {
         let signal = awaited.wait()?;
         if let Some(status) = child.try_wait()? {
-            return Ok(exit_code(status, asked_to_end));
+            return Ok(exit_code(status, forwarded));
         }
         match signal {
             Signal::SIGCHLD => {}
             // A second signal, or the end of the grace period, kills the command.
-            _ if asked_to_end.is_some() => kill(command, Signal::SIGKILL)?,
+            _ if forwarded.is_some() => kill(command, Signal::SIGKILL)?,
             signal => {
-                asked_to_end = Some(signal);
+                forwarded = Some(signal);
                 terminate_gracefully(command, signal)?;
             }
         }
@@ -161,8 +161,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
 
 /// Converts `status` to a shell-style exit code: 128 + signal if killed. Reports the forwarded signal even if `SIGKILL`
 /// was needed.
-fn exit_code(status: ExitStatus, asked_to_end: Option<Signal>) -> ExitCode {
-    let killed = status.signal().map(|signal| asked_to_end.map_or(signal, |asked| asked as i32));
+fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
+    let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));
     ExitCode::from(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
 }
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn killed_command_reports_forwarded_signal() {
-        let shown = |status, asked| format!("{:?}", exit_code(ExitStatus::from_raw(status), asked));
+        let shown = |status, sent| format!("{:?}", exit_code(ExitStatus::from_raw(status), sent));
         let code = |code: u8| format!("{:?}", ExitCode::from(code));
         assert_eq!(shown(9, Some(Signal::SIGTERM)), code(143));
         assert_eq!(shown(9, None), code(137));

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use chaos::{
     adapter::Adapter,
     inspect::{format_error_chain, kubernetes_error},
-    world::{WorldOperationError, WorldSetupError},
+    world::{WorldResult, WorldSetupError},
 };
 use futures::StreamExt;
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
@@ -20,6 +20,8 @@ use kube::{
 use parking_lot::Mutex;
 use serde_json::json;
 
+use crate::worlds::kube::request_failed;
+
 /// The label that the `kind-config` deployment sets on the operator's pods.
 const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
 
@@ -27,7 +29,7 @@ pub(crate) struct DeployedOperator {
     pods: Store<Pod>,
     kube: Client,
     label: String,
-    first: Vec<String>,
+    initial_pods: Vec<String>,
     /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
     scaled: Mutex<BTreeMap<String, i32>>,
     /// Container restart counts at the start of the run, by pod UID. Later pods start at 0.
@@ -40,24 +42,22 @@ async fn find_deployment_pod_selector(
     kube: &Client,
     label: &str,
 ) -> Result<(Api<Pod>, String), WorldSetupError> {
-    let cannot = |why: String| {
+    let failed = |why: String| {
         WorldSetupError(format!("failed to find the operator by the label selector {label}: {why}"))
     };
     let found =
         Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
-    let found = found.map_err(|error| cannot(format_error_chain(&error)))?.items;
+    let found = found.map_err(|error| failed(format_error_chain(&error)))?.items;
     let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
-        return Err(cannot(format!(
+        return Err(failed(format!(
             "{} Deployments match; the adapter's `deployed` selector must match exactly one",
             found.len()
         )));
     };
     let selector =
-        Selector::try_from(spec.selector.clone()).map_err(|it| cannot(format_error_chain(&it)))?;
-    Ok((
-        Api::namespaced(kube.clone(), metadata.namespace.as_deref().unwrap_or_default()),
-        selector.to_string(),
-    ))
+        Selector::try_from(spec.selector.clone()).map_err(|it| failed(format_error_chain(&it)))?;
+    let namespace = metadata.namespace.as_deref().unwrap_or_default();
+    Ok((Api::namespaced(kube.clone(), namespace), selector.to_string()))
 }
 
 impl DeployedOperator {
@@ -65,71 +65,63 @@ impl DeployedOperator {
         kube: &Client,
         adapter: Option<&Adapter>,
     ) -> Result<Self, WorldSetupError> {
-        let label = adapter
-            .map_or(Some(OPERATOR_POD_LABEL), |it| it.deployed.as_deref())
-            .ok_or_else(|| {
-                WorldSetupError(
-                    "on a real cluster, the adapter must set `deployed` to the labels of the \
-                 operator's Deployment"
-                        .to_owned(),
-                )
-            })?;
-        let (api, of_pods) = match adapter {
+        let Some(label) = adapter.map_or(Some(OPERATOR_POD_LABEL), |it| it.deployed.as_deref())
+        else {
+            let why = "on a real cluster, the adapter must set `deployed` to the labels of the \
+                       operator's Deployment";
+            return Err(WorldSetupError(why.to_owned()));
+        };
+        let (api, selector) = match adapter {
             Some(_) => find_deployment_pod_selector(kube, label).await?,
             None => (Api::all(kube.clone()), label.to_owned()),
         };
-        let found = api.list(&ListParams::default().labels(&of_pods)).await;
-        let found = found.map_err(|error| {
-            WorldSetupError(format!(
-                "failed to list the operator's pods: {}",
-                format_error_chain(&error)
-            ))
-        })?;
+        let found = api.list(&ListParams::default().labels(&selector)).await;
+        let found = found.map_err(|error| request_failed("list the operator's pods", &error))?;
         let (store, writer) = reflector::store();
-        let watched = watcher(api, watcher::Config::default().labels(&of_pods)).default_backoff();
+        let watched = watcher(api, watcher::Config::default().labels(&selector)).default_backoff();
         tokio::spawn(reflector(writer, watched).for_each(|_| async {}));
+        let restarts = found.items.iter().map(|it| (uid(it), restart_count(it))).collect();
         Ok(Self {
             kube: kube.clone(),
             label: label.to_owned(),
             scaled: Mutex::default(),
             pods: store,
-            first: found.items.iter().map(namespaced_name).collect(),
-            restarts: Mutex::new(
-                found.items.iter().map(|it| (uid(it), restart_count(it))).collect(),
-            ),
+            initial_pods: found.items.iter().map(namespaced_name).collect(),
+            restarts: Mutex::new(restarts),
         })
     }
 
     /// Returns the operator's pods at the start of the run, as `namespace/name`.
     pub(super) fn initial_pods(&self) -> &[String] {
-        &self.first
+        &self.initial_pods
     }
 
     pub(super) fn describe(&self) -> String {
-        if self.first.is_empty() {
+        if self.initial_pods.is_empty() {
             return format!(
                 "the deployed operator (no pod has the label {}, so crashes cannot be detected)",
                 self.label
             );
         }
-        format!("the deployed operator ({})", self.first.join(", "))
+        format!("the deployed operator ({})", self.initial_pods.join(", "))
     }
 
     /// Deletes the operator's pods with no grace period. Their Deployment recreates them.
-    pub(super) async fn kill(&self) -> Result<(), WorldOperationError> {
-        let at_once = DeleteParams::default().grace_period(0);
+    pub(super) async fn kill(&self) -> WorldResult {
+        let immediately = DeleteParams::default().grace_period(0);
         for pod in self.pods.state() {
             let metadata = &pod.metadata;
             let namespace = metadata.namespace.as_deref().unwrap_or_default();
             let pods: Api<Pod> = Api::namespaced(self.kube.clone(), namespace);
-            let deleted = pods.delete(metadata.name.as_deref().unwrap_or_default(), &at_once).await;
+            let deleted =
+                pods.delete(metadata.name.as_deref().unwrap_or_default(), &immediately).await;
             deleted.map_err(|error| kubernetes_error("delete the operator's pod", error))?;
         }
         Ok(())
     }
 
     /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
-    pub(super) async fn scale(&self, up: bool) -> Result<(), WorldOperationError> {
+    pub(super) async fn scale(&self, up: bool) -> WorldResult {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
         let found =
@@ -208,7 +200,6 @@ fn describe_last_termination(pod: &Pod) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::*;
 

@@ -20,26 +20,28 @@ use tokio::{
 };
 
 use super::RESTART_DELAY;
-use crate::worlds::kube::{
-    connection::Connection,
-    pod_dialer::{ConnectionTimeouts, PodDialer},
+use crate::worlds::{
+    failed_to,
+    kube::{
+        connection::Connection,
+        pod_dialer::{ConnectionTimeouts, PodDialer},
+    },
 };
 
 /// The same connection timeouts that the operator uses in production.
 const OPERATOR_TIMEOUTS: ConnectionTimeouts =
     ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE_INTERVAL };
 
-/// An operator that runs in this process.
 pub(crate) struct InProcessOperator(Arc<OperatorRuntime>);
 
 struct OperatorRuntime {
     config: kube::Config,
     namespace: String,
-    reach: Arc<PodDialer>,
-    wire: Arc<dyn Interceptor>,
+    dialer: Arc<PodDialer>,
+    interceptor: Arc<dyn Interceptor>,
     counter: CallCounter,
     /// The test runner's runtime, which outlives the operator's.
-    world: Handle,
+    runner: Handle,
     running: Mutex<Option<Runtime>>,
     /// The reason for the operator's exit, if it stopped unexpectedly.
     ended: Mutex<Option<String>>,
@@ -55,21 +57,21 @@ impl InProcessOperator {
     pub(super) fn start(
         connection: &Connection,
         namespace: &str,
-        reach: &Arc<PodDialer>,
-        wire: Arc<dyn Interceptor>,
+        dialer: &Arc<PodDialer>,
+        interceptor: Arc<dyn Interceptor>,
     ) -> Result<Self, WorldSetupError> {
         let operator = Self(Arc::new(OperatorRuntime {
             config: connection.config.clone(),
             namespace: namespace.to_owned(),
-            reach: Arc::clone(reach),
-            wire,
+            dialer: Arc::clone(dialer),
+            interceptor,
             counter: CallCounter::default(),
-            world: Handle::current(),
+            runner: Handle::current(),
             running: Mutex::default(),
             ended: Mutex::default(),
         }));
         let started = operator.launch();
-        started.map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+        started.map_err(|why| failed_to("start the operator", why))?;
         Ok(operator)
     }
 
@@ -105,7 +107,7 @@ impl OperatorRuntime {
         }
     }
 
-    fn launch(life: &Arc<Self>) -> std::io::Result<()> {
+    fn launch(operator: &Arc<Self>) -> std::io::Result<()> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("operator")
@@ -113,32 +115,32 @@ impl OperatorRuntime {
             .thread_stack_size(8 << 20)
             .enable_all()
             .build()?;
-        *life.ended.lock() = None;
-        let running = runtime.spawn(Arc::clone(life).run());
-        let life_of_it = Arc::downgrade(life);
+        *operator.ended.lock() = None;
+        let running = runtime.spawn(Arc::clone(operator).run());
+        let weak = Arc::downgrade(operator);
         runtime.spawn(async move {
             let end = match running.await {
                 Ok(Ok(())) => "it stopped unexpectedly, without an error".to_owned(),
                 Ok(Err(why)) => why,
                 Err(panic) => panic.to_string(),
             };
-            if let Some(life) = life_of_it.upgrade() {
-                *life.ended.lock() = Some(end);
+            if let Some(operator) = weak.upgrade() {
+                *operator.ended.lock() = Some(end);
             }
         });
-        *life.running.lock() = Some(runtime);
+        *operator.running.lock() = Some(runtime);
         Ok(())
     }
 
     async fn run(self: Arc<Self>) -> Result<(), String> {
         let kube = kube::Client::try_from(self.config.clone());
         let kube = kube.map_err(|error| error.to_string())?;
-        let life = Arc::downgrade(&self);
-        let die = move || kill_and_schedule_restart(&life);
-        let tap = ClientTap::new(self.counter.clone(), self.wire.clone(), die);
+        let operator = Arc::downgrade(&self);
+        let die = move || kill_and_schedule_restart(&operator);
+        let tap = ClientTap::new(self.counter.clone(), self.interceptor.clone(), die);
         let backend = Backend {
             kube: tap.wrap_kube_client(&kube),
-            etcd: Arc::new(InterceptingDialer { reach: Arc::clone(&self.reach), tap }),
+            etcd: Arc::new(InterceptingDialer { dialer: Arc::clone(&self.dialer), tap }),
             clock: Arc::new(SystemClock),
         };
         let options = Options { namespace: Some(self.namespace.clone()), ..Options::default() };
@@ -150,22 +152,22 @@ impl OperatorRuntime {
 }
 
 /// Kills the operator at an intercepted call, and restarts it after [`RESTART_DELAY`].
-fn kill_and_schedule_restart(life: &Weak<OperatorRuntime>) {
-    let Some(alive) = life.upgrade() else { return };
+fn kill_and_schedule_restart(operator: &Weak<OperatorRuntime>) {
+    let Some(alive) = operator.upgrade() else { return };
     alive.kill();
-    let life = Weak::clone(life);
-    alive.world.spawn(async move {
+    let operator = Weak::clone(operator);
+    alive.runner.spawn(async move {
         sleep(RESTART_DELAY).await;
-        let Some(life) = life.upgrade() else { return };
-        if let Err(why) = OperatorRuntime::launch(&life) {
-            *life.ended.lock() = Some(why.to_string());
+        let Some(operator) = operator.upgrade() else { return };
+        if let Err(why) = OperatorRuntime::launch(&operator) {
+            *operator.ended.lock() = Some(why.to_string());
         }
     });
 }
 
 /// Connects to etcd members through the run's pod dialer, and passes the operator's requests through the interceptor.
 struct InterceptingDialer {
-    reach: Arc<PodDialer>,
+    dialer: Arc<PodDialer>,
     tap: ClientTap,
 }
 
@@ -173,7 +175,7 @@ impl Dial for InterceptingDialer {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let host = host.to_owned();
         Box::pin(async move {
-            let channel = self.reach.open_channel(&host, port, OPERATOR_TIMEOUTS, None).await?;
+            let channel = self.dialer.open_channel(&host, port, OPERATOR_TIMEOUTS, None).await?;
             self.tap.wrap_etcd_channel(channel).await
         })
     }
@@ -187,7 +189,7 @@ impl Dial for InterceptingDialer {
         let (host, tls) = (host.to_owned(), tls.clone());
         Box::pin(async move {
             let channel =
-                self.reach.open_channel(&host, port, OPERATOR_TIMEOUTS, Some(&tls)).await?;
+                self.dialer.open_channel(&host, port, OPERATOR_TIMEOUTS, Some(&tls)).await?;
             self.tap.wrap_etcd_channel(channel).await
         })
     }

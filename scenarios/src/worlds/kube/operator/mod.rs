@@ -11,7 +11,7 @@ use std::{net::IpAddr, sync::Arc};
 use chaos::{
     adapter::Adapter,
     inspect::{cluster_api, format_error_chain},
-    world::{CallCounts, WorldOperationError, WorldSetupError, unsupported_error},
+    world::{CallCounts, WorldOperationError, WorldResult, WorldSetupError, unsupported_error},
 };
 use deployed::DeployedOperator;
 use in_process::InProcessOperator;
@@ -24,7 +24,8 @@ use program::OperatorProcess;
 use simulator::world::Interceptor;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::{OperatorChoice, connection::Connection, pod_dialer::PodDialer};
+use super::{OperatorChoice, connection::Connection, pod_dialer::PodDialer, request_failed};
+use crate::worlds::failed_to;
 
 /// The delay before a killed local operator is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -32,7 +33,6 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// How long to wait for a new CRD to become `Established`.
 const CRD_ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A handle to the operator under test.
 pub(crate) enum Operator {
     Deployed(DeployedOperator),
     InProcess(InProcessOperator),
@@ -41,13 +41,13 @@ pub(crate) enum Operator {
 
 impl Operator {
     /// Finds the deployed operator, or installs the CRD and starts a local one. The requests of an in-process operator
-    /// pass through `wire`.
+    /// pass through `interceptor`.
     pub(crate) async fn find_or_start(
         choice: &OperatorChoice,
         connection: &Connection,
         namespace: &str,
-        reach: &Arc<PodDialer>,
-        wire: Arc<dyn Interceptor>,
+        dialer: &Arc<PodDialer>,
+        interceptor: Arc<dyn Interceptor>,
         adapter: Option<&Adapter>,
     ) -> Result<Self, WorldSetupError> {
         let deployed = DeployedOperator::find(&connection.kube, adapter).await?;
@@ -66,7 +66,8 @@ impl Operator {
             OperatorChoice::Program(path) => {
                 OperatorProcess::start(path, connection, namespace).map(Self::Program)
             }
-            _ => InProcessOperator::start(connection, namespace, reach, wire).map(Self::InProcess),
+            _ => InProcessOperator::start(connection, namespace, dialer, interceptor)
+                .map(Self::InProcess),
         }
     }
 
@@ -80,7 +81,7 @@ impl Operator {
     }
 
     /// Kills the operator and lets it restart, as a Deployment's pod would.
-    pub(crate) async fn kill_and_restart(&self) -> Result<(), WorldOperationError> {
+    pub(crate) async fn kill_and_restart(&self) -> WorldResult {
         match self {
             Self::Deployed(operator) => operator.kill().await,
             Self::InProcess(_) | Self::Program(_) => {
@@ -92,22 +93,17 @@ impl Operator {
     }
 
     /// Stops the operator until [`Operator::start`] is called.
-    pub(crate) async fn stop(&self) -> Result<(), WorldOperationError> {
+    pub(crate) async fn stop(&self) -> WorldResult {
         match self {
-            Self::Deployed(operator) => operator.scale(false).await,
-            Self::InProcess(operator) => {
-                operator.kill();
-                Ok(())
-            }
-            Self::Program(operator) => {
-                operator.kill();
-                Ok(())
-            }
+            Self::Deployed(operator) => return operator.scale(false).await,
+            Self::InProcess(operator) => operator.kill(),
+            Self::Program(operator) => operator.kill(),
         }
+        Ok(())
     }
 
     /// Restarts the operator after [`Operator::stop`].
-    pub(crate) async fn start(&self) -> Result<(), WorldOperationError> {
+    pub(crate) async fn start(&self) -> WorldResult {
         let started = match self {
             Self::Deployed(operator) => return operator.scale(true).await,
             Self::InProcess(operator) => operator.launch(),
@@ -120,18 +116,14 @@ impl Operator {
     }
 
     /// Suspends or resumes the operator process. Only a child process supports this.
-    pub(crate) async fn set_paused(&self, paused: bool) -> Result<(), WorldOperationError> {
-        match self {
-            Self::Program(operator) => {
-                operator.set_paused(paused).map_err(|error| WorldOperationError::Host {
-                    doing: "kill -STOP on the operator".to_owned(),
-                    why: error.to_string(),
-                })
-            }
-            Self::Deployed(_) | Self::InProcess(_) => {
-                Err(unsupported_error(" (this needs --operator PATH)"))
-            }
-        }
+    pub(crate) async fn set_paused(&self, paused: bool) -> WorldResult {
+        let Self::Program(operator) = self else {
+            return Err(unsupported_error(" (this needs --operator PATH)"));
+        };
+        operator.set_paused(paused).map_err(|error| WorldOperationError::Host {
+            doing: "kill -STOP on the operator".to_owned(),
+            why: error.to_string(),
+        })
     }
 
     /// Whether the operator runs in this process, where its requests can be intercepted.
@@ -189,18 +181,16 @@ async fn check_crd_installed(
 }
 
 async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
-    let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
-    let definition = operator::crd();
-    let name = definition.metadata.name.clone().unwrap_or_default();
-    let failed = |error: kube::Error| {
-        WorldSetupError(format!("failed to install the CRD {name}: {}", format_error_chain(&error)))
-    };
+    let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
+    let crd = operator::crd();
+    let name = crd.metadata.name.clone().unwrap_or_default();
+    let doing = format!("install the CRD {name}");
+    let failed = |error: kube::Error| request_failed(&doing, &error);
     let params = PatchParams::apply("scenarios").force();
-    let applied = definitions.patch(&name, &params, &Patch::Apply(&definition)).await;
-    applied.map_err(failed)?;
+    crds.patch(&name, &params, &Patch::Apply(&crd)).await.map_err(failed)?;
     let established = async {
         loop {
-            let found = definitions.get(&name).await?;
+            let found = crds.get(&name).await?;
             let conditions = found.status.and_then(|status| status.conditions);
             let mut conditions = conditions.into_iter().flatten();
             if conditions.any(|it| it.type_ == "Established" && it.status == "True") {
@@ -211,8 +201,6 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     };
     match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
         Ok(result) => result.map_err(failed),
-        Err(_) => Err(WorldSetupError(format!(
-            "failed to install the CRD {name}: timed out waiting for it to become Established"
-        ))),
+        Err(_) => Err(failed_to(&doing, "timed out waiting for it to become Established")),
     }
 }

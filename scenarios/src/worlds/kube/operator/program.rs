@@ -13,7 +13,6 @@ use tempfile::NamedTempFile;
 
 use crate::worlds::kube::connection::Connection;
 
-/// An operator executable that runs as a child process.
 pub(crate) struct OperatorProcess {
     path: PathBuf,
     namespace: String,
@@ -78,9 +77,7 @@ impl OperatorProcess {
 
     pub(in crate::worlds::kube) fn set_paused(&self, paused: bool) -> std::io::Result<()> {
         let running = self.running.lock();
-        let Some(child) = &*running else {
-            return Ok(());
-        };
+        let Some(child) = &*running else { return Ok(()) };
         let signal = if paused { "-STOP" } else { "-CONT" };
         let status = Command::new("kill").args([signal, &child.id().to_string()]).status()?;
         if status.success() {
