@@ -19,7 +19,6 @@ impl Clock {
         Self { epoch, start: Instant::now() }
     }
 
-    /// Returns the current wall-clock time.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.epoch + SignedDuration::try_from(self.elapsed()).unwrap_or(SignedDuration::MAX)

@@ -38,10 +38,7 @@ async fn start_echo_server(net: &AnyNet, host: HostId) {
     let server = async move {
         let mut listener = listening.bind(host, PORT).await.unwrap();
         ready.send(()).unwrap();
-        loop {
-            let Ok((mut stream, _)) = listener.accept().await else {
-                return;
-            };
+        while let Ok((mut stream, _)) = listener.accept().await {
             let echo = async move {
                 let mut buffer = vec![0; 64 << 10];
                 while let Ok(length @ 1..) = stream.read(&mut buffer).await {
@@ -70,9 +67,9 @@ async fn dial(net: &AnyNet, from: HostId, to: HostId) -> std::io::Result<Stream>
 
 async fn echo_round_trip(stream: &mut Stream, text: &str) -> std::io::Result<String> {
     stream.write_all(text.as_bytes()).await?;
-    let mut answer = vec![0; text.len()];
-    stream.read_exact(&mut answer).await?;
-    Ok(String::from_utf8(answer).unwrap())
+    let mut reply = vec![0; text.len()];
+    stream.read_exact(&mut reply).await?;
+    Ok(String::from_utf8(reply).unwrap())
 }
 
 async fn bytes_make_a_round_trip(net: AnyNet) {
@@ -175,15 +172,10 @@ async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
 async fn a_lost_node_is_silent(net: AnyNet) {
     let (client, server, mut stream) = connected_pair(&net).await;
     net.kill(server, Death::Node);
-    let mut buffer = [0; 1];
-    assert!(
-        timeout(SHORT_DELAY, stream.read(&mut buffer)).await.is_err(),
-        "the client noticed the node loss"
-    );
-    assert!(
-        timeout(SHORT_DELAY, dial(&net, client, server)).await.is_err(),
-        "the lost node responded to a connection attempt"
-    );
+    let read = timeout(SHORT_DELAY, stream.read(&mut [0; 1])).await;
+    assert!(read.is_err(), "the client noticed the node loss");
+    let dialled = timeout(SHORT_DELAY, dial(&net, client, server)).await;
+    assert!(dialled.is_err(), "the lost node responded to a connection attempt");
 }
 
 async fn a_killed_host_runs_again(net: AnyNet) {
@@ -209,11 +201,8 @@ async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
     net.spawn(host, Box::pin(heart));
     beats.recv().await.unwrap();
     net.kill(host, Death::Process);
-    while timeout(IO_TIMEOUT, beats.recv())
-        .await
-        .expect("the task is still running or was never dropped")
-        .is_some()
-    {}
+    let why = "the task is still running or was never dropped";
+    while timeout(IO_TIMEOUT, beats.recv()).await.expect(why).is_some() {}
 }
 
 async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
@@ -223,11 +212,11 @@ async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
     assert!(timeout(SHORT_DELAY, echo_round_trip(&mut stream, "first")).await.is_err());
     assert!(timeout(SHORT_DELAY, echo_round_trip(&mut second, "other")).await.is_err());
     net.resume(server);
-    let mut answer = [0; 5];
-    timeout(IO_TIMEOUT, stream.read_exact(&mut answer)).await.unwrap().unwrap();
-    assert_eq!(&answer, b"first");
-    timeout(IO_TIMEOUT, second.read_exact(&mut answer)).await.unwrap().unwrap();
-    assert_eq!(&answer, b"other");
+    let mut reply = [0; 5];
+    timeout(IO_TIMEOUT, stream.read_exact(&mut reply)).await.unwrap().unwrap();
+    assert_eq!(&reply, b"first");
+    timeout(IO_TIMEOUT, second.read_exact(&mut reply)).await.unwrap().unwrap();
+    assert_eq!(&reply, b"other");
 }
 
 async fn a_partition_delays_data_until_healed(net: AnyNet) {
@@ -237,9 +226,9 @@ async fn a_partition_delays_data_until_healed(net: AnyNet) {
         net.cut(from, to);
         assert!(timeout(SHORT_DELAY, echo_round_trip(&mut stream, "parked")).await.is_err());
         net.heal(from, to);
-        let mut answer = [0; 6];
-        timeout(IO_TIMEOUT, stream.read_exact(&mut answer)).await.unwrap().unwrap();
-        assert_eq!(&answer, b"parked");
+        let mut reply = [0; 6];
+        timeout(IO_TIMEOUT, stream.read_exact(&mut reply)).await.unwrap().unwrap();
+        assert_eq!(&reply, b"parked");
     }
 }
 

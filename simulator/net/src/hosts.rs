@@ -28,7 +28,6 @@ pub(super) struct Boot {
 /// Whether the tasks and sockets of a [`Boot`] may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RunState {
-    /// The host is running.
     Open,
     /// The host is paused. The task is woken when the host resumes.
     Frozen,
@@ -45,6 +44,7 @@ struct Host {
     roots: Vec<AbortHandle>,
 }
 
+#[derive(Default)]
 struct HostTable {
     hosts: BTreeMap<HostId, Host>,
     by_address: BTreeMap<Ipv4Addr, HostId>,
@@ -59,14 +59,9 @@ pub(super) struct Hosts(Arc<Mutex<HostTable>>);
 
 impl Hosts {
     pub(super) fn new(addresses: impl IntoIterator<Item = Ipv4Addr>) -> Self {
-        let free = addresses.into_iter().collect();
-        Self(Arc::new(Mutex::new(HostTable {
-            hosts: BTreeMap::new(),
-            by_address: BTreeMap::new(),
-            free,
-            next: 1,
-            frozen: BTreeSet::new(),
-        })))
+        let table =
+            HostTable { free: addresses.into_iter().collect(), next: 1, ..HostTable::default() };
+        Self(Arc::new(Mutex::new(table)))
     }
 
     pub(super) fn add(&self, name: &str) -> io::Result<HostId> {
@@ -120,7 +115,6 @@ impl Hosts {
         self.0.lock().by_address.get(&ip).copied()
     }
 
-    /// Returns the host's current boot.
     pub(super) fn current_boot(&self, id: HostId) -> Boot {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
@@ -147,8 +141,7 @@ impl Hosts {
         let waiting = {
             let mut table = self.0.lock();
             table.frozen.remove(&id);
-            let host = table.host_mut(id);
-            std::mem::take(&mut host.waiting)
+            std::mem::take(&mut table.host_mut(id).waiting)
         };
         waiting.into_iter().for_each(Waker::wake);
     }
@@ -194,15 +187,15 @@ impl Hosts {
     }
 }
 
+const HOST_EXISTS: &str = "a HostId comes only from Hosts::add, which keeps every host";
+
 impl HostTable {
     fn host(&self, id: HostId) -> &Host {
-        self.hosts.get(&id).expect("a HostId comes only from Hosts::add, which keeps every host")
+        self.hosts.get(&id).expect(HOST_EXISTS)
     }
 
     fn host_mut(&mut self, id: HostId) -> &mut Host {
-        self.hosts
-            .get_mut(&id)
-            .expect("a HostId comes only from Hosts::add, which keeps every host")
+        self.hosts.get_mut(&id).expect(HOST_EXISTS)
     }
 }
 

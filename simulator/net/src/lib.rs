@@ -73,7 +73,6 @@ pub trait Net: Send + Sync {
     /// Kills the host if it is running, and releases its address.
     fn remove_host(&self, host: HostId);
 
-    /// Returns the host's IP address.
     fn ip(&self, host: HostId) -> IpAddr;
 
     /// Listens on a port of the host.

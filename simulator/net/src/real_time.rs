@@ -30,10 +30,7 @@ pub fn run_in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -
     );
     let runtime = builder.enable_all().build()?;
     Ok(runtime.block_on(async {
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "a real-time world starts at the current time"
-        )]
+        #[expect(clippy::disallowed_methods, reason = "real time starts at the current time")]
         let clock = Clock::starting_at(Timestamp::now());
         let trace = Trace::new(clock, keep_lines);
         net.install(seed.stream("net"), trace.clone());

@@ -17,7 +17,6 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 pub struct Stream(Box<dyn Io>);
 
 impl Stream {
-    /// Wraps any byte stream.
     pub fn new(io: impl Io + 'static) -> Self {
         Self(Box::new(io))
     }

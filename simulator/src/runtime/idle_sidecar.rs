@@ -18,9 +18,9 @@ impl Process for IdleSidecar {
     }
 
     fn exited(&self) -> BoxFuture<i32> {
-        let told = Arc::clone(&self.0);
+        let terminated = Arc::clone(&self.0);
         Box::pin(async move {
-            told.notified().await;
+            terminated.notified().await;
             0
         })
     }

@@ -27,11 +27,9 @@ pub trait Images: Send {
 
 /// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
 pub struct EtcdImages {
-    /// The network on which the members run.
     pub net: Arc<dyn Net>,
     /// Cluster DNS.
     pub resolver: Arc<dyn Resolve>,
-    /// The simulated wall clock.
     pub clock: Clock,
     /// The trace to which the members log.
     pub trace: Trace,
@@ -48,8 +46,8 @@ impl Images for EtcdImages {
         let StartRequest { host, label, own_name, program } = start;
         let version = self.image_version(&program.image)?;
         // The `registry.k8s.io` image does not contain `etcdutl`.
-        let has_it = !program.image.starts_with("registry.k8s.io/");
-        if has_it && program.argv.first().map(String::as_str) == Some(ETCDUTL_PATH) {
+        let has_etcdutl = !program.image.starts_with("registry.k8s.io/");
+        if has_etcdutl && program.argv.first().map(String::as_str) == Some(ETCDUTL_PATH) {
             return Ok(self.start_etcdutl(host, program));
         }
         let argv = etcd_argv(&program)?;
@@ -67,7 +65,6 @@ impl Images for EtcdImages {
     }
 }
 
-/// The path of `etcdutl` in the etcd image.
 const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 
 /// The simulated time that `etcdutl` takes to restore a snapshot.
@@ -78,12 +75,10 @@ impl EtcdImages {
     fn start_etcdutl(&self, host: HostId, program: Program) -> Box<dyn Process> {
         let work = async move {
             tokio::time::sleep(RESTORE_DELAY).await;
-            let done = run_etcdutl(&program).await;
-            let (code, words) = match done {
-                Ok(()) => (0, String::new()),
-                Err(why) => (1, format!("Error: {why}")),
-            };
-            OneShotExit { code, words }
+            match run_etcdutl(&program).await {
+                Ok(()) => OneShotExit { code: 0, words: String::new() },
+                Err(why) => OneShotExit { code: 1, words: format!("Error: {why}") },
+            }
         };
         Box::new(OneShotProcess::start(self.net.as_ref(), host, Box::pin(work)))
     }
@@ -91,8 +86,9 @@ impl EtcdImages {
     fn image_version(&self, image: &str) -> Result<Version, StartFailed> {
         let name = image.rsplit('/').next().unwrap_or_default();
         let version = name.strip_prefix("etcd:v").and_then(|text| text.parse::<Version>().ok());
-        let there = |version: &Version| self.versions.is_empty() || self.versions.contains(version);
-        version.filter(there).ok_or_else(|| StartFailed {
+        let exists =
+            |version: &Version| self.versions.is_empty() || self.versions.contains(version);
+        version.filter(exists).ok_or_else(|| StartFailed {
             reason: "ErrImagePull".to_owned(),
             message: format!(
                 "failed to pull and unpack image \"{image}\": failed to resolve reference \
@@ -113,9 +109,8 @@ fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
             reason: "RunContainerError".to_owned(),
             message: format!(
                 "failed to create containerd task: failed to create shim task: OCI runtime create \
-                 failed: runc create failed: unable to start container process: exec: {:?}: \
-                 executable file not found in $PATH",
-                other
+                 failed: runc create failed: unable to start container process: exec: {other:?}: \
+                 executable file not found in $PATH"
             ),
         }),
     }

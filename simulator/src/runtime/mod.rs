@@ -66,15 +66,21 @@ struct Inner {
     images: Box<dyn Images>,
     /// The substitutes for images that are not simulated, keyed by image repository.
     stand_ins: BTreeMap<String, StandIn>,
-    registry_away: bool,
+    registry_down: bool,
     pods: BTreeMap<String, PodSandbox>,
     containers: BTreeMap<ContainerId, ContainerState>,
-    last: u64,
+    last_id: u64,
     /// The network host of each node, from which its kubelet sends probes.
     nodes: BTreeMap<String, HostId>,
     firewall: Arc<Mutex<Firewall>>,
     volumes: Volumes,
     observations: Vec<Observation>,
+}
+
+impl Inner {
+    fn find_pod(&self, namespace: &str, name: &str) -> Option<&PodSandbox> {
+        self.pods.values().find(|it| it.sandbox.namespace == namespace && it.sandbox.name == name)
+    }
 }
 
 struct PodSandbox {
@@ -87,13 +93,13 @@ struct ContainerState {
     process: Box<dyn Process>,
     ended: bool,
     /// Whether this is an idle sidecar. Its exit does not kill the pod's network host.
-    bystands: bool,
+    is_sidecar: bool,
 }
 
 impl ContainerState {
     /// Whether the container is running and is not an idle sidecar.
     fn is_running_main(&self) -> bool {
-        !self.ended && !self.bystands
+        !self.ended && !self.is_sidecar
     }
 }
 
@@ -108,10 +114,10 @@ impl SimRuntime {
         let inner = Inner {
             images: Box::new(images),
             stand_ins: BTreeMap::from([(repository(MESH_IMAGE).to_owned(), StandIn::Idles)]),
-            registry_away: false,
+            registry_down: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
-            last: 0,
+            last_id: 0,
             nodes: BTreeMap::new(),
             firewall: Arc::default(),
             volumes: Volumes::default(),
@@ -135,10 +141,7 @@ impl SimRuntime {
     /// Returns the network host of the pod's current sandbox.
     #[must_use]
     pub fn host_of(&self, namespace: &str, pod: &str) -> Option<HostId> {
-        let inner = self.inner.lock();
-        let mut pods = inner.pods.values();
-        let found = pods.find(|it| it.sandbox.namespace == namespace && it.sandbox.name == pod);
-        found.map(|pod| pod.host)
+        self.inner.lock().find_pod(namespace, pod).map(|pod| pod.host)
     }
 
     /// Returns the network host of a pod and the status of the etcd member that runs in it.
@@ -172,8 +175,8 @@ impl SimRuntime {
     }
 
     /// Starts or ends an outage of the image registry. Nodes do not cache images.
-    pub fn set_registry_down(&self, away: bool) {
-        self.inner.lock().registry_away = away;
+    pub fn set_registry_down(&self, down: bool) {
+        self.inner.lock().registry_down = down;
     }
 
     /// Kills the pod's main process with SIGKILL.
@@ -185,9 +188,7 @@ impl SimRuntime {
 
     /// OOM-kills the pod's main process. Returns whether one was running.
     pub fn oom_kill(&self, namespace: &str, pod: &str) -> bool {
-        let Some(container) = self.main_container(namespace, pod) else {
-            return false;
-        };
+        let Some(container) = self.main_container(namespace, pod) else { return false };
         self.kill(container, true);
         true
     }
@@ -216,23 +217,16 @@ impl SimRuntime {
         &self,
         namespace: &str,
         pod: &str,
-        does: impl Fn(&dyn Process) -> bool,
+        action: impl Fn(&dyn Process) -> bool,
     ) -> bool {
-        let Some(container) = self.main_container(namespace, pod) else {
-            return false;
-        };
-        let inner = self.inner.lock();
-        let running = inner.containers.get(&container);
-        running.is_some_and(|it| does(it.process.as_ref()))
+        let Some(container) = self.main_container(namespace, pod) else { return false };
+        self.inner.lock().containers.get(&container).is_some_and(|it| action(it.process.as_ref()))
     }
 
     /// Returns the pod's running main container.
     fn main_container(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
-        let (uid, _) = inner
-            .pods
-            .iter()
-            .find(|(_, it)| it.sandbox.namespace == namespace && it.sandbox.name == pod)?;
+        let uid = &inner.find_pod(namespace, pod)?.sandbox.uid;
         let mut running = inner.containers.iter().filter(|(_, it)| it.is_running_main());
         running.find(|(_, it)| it.pod_uid == *uid).map(|(container, _)| *container)
     }
@@ -245,7 +239,7 @@ impl SimRuntime {
                 return;
             };
             let pod = inner.pods.get(&running.pod_uid);
-            pod.filter(|_| !running.bystands).map(|pod| pod.host)
+            pod.filter(|_| !running.is_sidecar).map(|pod| pod.host)
         };
         if let Some(host) = host {
             self.net.kill(host, Death::Process);
@@ -256,9 +250,7 @@ impl SimRuntime {
     fn report_exit(&self, container: ContainerId, code: i32, out_of_memory: bool) {
         let at = self.clock.now();
         let mut inner = self.inner.lock();
-        let Some(running) = inner.containers.get_mut(&container) else {
-            return;
-        };
+        let Some(running) = inner.containers.get_mut(&container) else { return };
         if !std::mem::replace(&mut running.ended, true) {
             inner.observations.push(Observation::Exited { container, code, out_of_memory, at });
             self.wake.notify_one();
@@ -293,13 +285,9 @@ impl SimRuntime {
         tokio::spawn(async move {
             let code = exited.await;
             tokio::time::sleep(TEARDOWN_DELAY).await;
-            let still = runtime
-                .inner
-                .lock()
-                .containers
-                .get(&container)
-                .map(ContainerState::is_running_main);
-            if still == Some(true) {
+            let is_main = ContainerState::is_running_main;
+            let is_running = runtime.inner.lock().containers.get(&container).is_some_and(is_main);
+            if is_running {
                 // The kernel closes what the process left open.
                 runtime.net.kill(host, Death::Process);
             }
@@ -369,9 +357,7 @@ impl ContainerRuntime for SimRuntime {
             drop(inner);
             return self.report_probe_result(container, token, Ok(status));
         }
-        let Some(node) = inner.nodes.get(&pod.sandbox.node).copied() else {
-            return;
-        };
+        let Some(node) = inner.nodes.get(&pod.sandbox.node).copied() else { return };
         let (runtime, probe) = (self.clone(), probe.clone());
         let to = SocketAddr::new(self.net.ip(pod.host), probe.port);
         let attempt = async move {

@@ -31,21 +31,17 @@ impl OneShotProcess {
     pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<OneShotExit>) -> Self {
         let (sender, ended) = watch::channel(None);
         let terminate = Arc::new(Notify::new());
-        let asked = Arc::clone(&terminate);
+        let terminated = Arc::clone(&terminate);
         let task = async move {
             let end = tokio::select! {
                 biased;
-                () = asked.notified() => OneShotExit { code: SIGTERM_EXIT_CODE, words: String::new() },
+                () = terminated.notified() => OneShotExit { code: SIGTERM_EXIT_CODE, words: String::new() },
                 end = work => end,
             };
             sender.send_replace(Some(end));
         };
         net.spawn(host, Box::pin(task));
         Self { ended, terminate }
-    }
-
-    fn output(&self) -> Option<String> {
-        self.ended.borrow().as_ref().map(|end| end.words.clone())
     }
 }
 
@@ -66,11 +62,10 @@ impl Process for OneShotProcess {
     }
 
     fn logs(&self) -> Vec<String> {
-        let words = self.output().unwrap_or_default();
-        words.lines().map(str::to_owned).collect()
+        self.last_words().lines().map(str::to_owned).collect()
     }
 
     fn last_words(&self) -> String {
-        self.output().unwrap_or_default()
+        self.ended.borrow().as_ref().map(|end| end.words.clone()).unwrap_or_default()
     }
 }

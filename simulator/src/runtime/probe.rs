@@ -30,7 +30,7 @@ where
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.max(1)));
     let failed = |why: &str| format!("Get \"{url}\": {why}");
     match timeout(limit, send_probe(connecting, to, probe)).await {
-        Ok(answer) => answer.map_err(|why| failed(&why)),
+        Ok(response) => response.map_err(|why| failed(&why)),
         Err(_) => Err(failed(
             "context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
         )),
@@ -57,12 +57,12 @@ where
         .header(http::header::CONNECTION, "close")
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
-    let answer = Box::pin(sender.send_request(request));
+    let response = Box::pin(sender.send_request(request));
     // The connection makes progress only while polled. If it finishes first, the response future is ready with either
     // the response or an error.
-    let answer = match select(answer, Box::pin(connection)).await {
-        Either::Left((answer, _)) => answer,
-        Either::Right((_, answer)) => answer.await,
+    let response = match select(response, Box::pin(connection)).await {
+        Either::Left((response, _)) => response,
+        Either::Right((_, response)) => response.await,
     };
-    Ok(answer.map_err(text)?.status().as_u16())
+    Ok(response.map_err(text)?.status().as_u16())
 }

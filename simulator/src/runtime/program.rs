@@ -11,11 +11,9 @@ use crate::{
 /// The image, command line, environment and mounts of a container.
 #[derive(Clone, Debug)]
 pub struct Program {
-    /// Image reference.
     pub image: String,
     /// The container's command and arguments. If empty, the image's default command runs.
     pub argv: Vec<String>,
-    /// The environment variables.
     pub env: BTreeMap<String, String>,
     /// Files of mounted ConfigMaps and Secrets, by absolute path.
     pub files: BTreeMap<String, Vec<u8>>,

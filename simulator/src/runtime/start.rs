@@ -20,12 +20,12 @@ impl Inner {
         container: &Container,
     ) -> Result<(ContainerId, HostId), StartFailed> {
         let image = &container.image;
-        if self.registry_away {
+        if self.registry_down {
             let why = format!("failed to pull image \"{image}\": dial tcp: i/o timeout");
             return Err(start_failure("ErrImagePull", &why));
         }
-        let refused = |why| start_failure("CreateContainerError", why);
-        let pod = self.pods.get(pod_uid).ok_or_else(|| refused("no sandbox"))?;
+        let failed = |why| start_failure("CreateContainerError", why);
+        let pod = self.pods.get(pod_uid).ok_or_else(|| failed("no sandbox"))?;
         let program = Program {
             image: image.clone(),
             argv: container.command.iter().chain(&container.args).cloned().collect(),
@@ -43,19 +43,19 @@ impl Inner {
             self.containers.values().any(|it| it.pod_uid == pod_uid && it.is_running_main());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
         let stand_in = self.stand_ins.get_mut(repository(image));
-        let bystands = matches!(stand_in, Some(StandIn::Idles));
+        let is_sidecar = matches!(stand_in, Some(StandIn::Idles));
         let process: Box<dyn Process> = match stand_in {
             Some(StandIn::Idles) => Box::new(IdleSidecar::default()),
-            _ if is_busy => return Err(refused("not modelled: several containers in one pod")),
+            _ if is_busy => return Err(failed("not modelled: several containers in one pod")),
             Some(StandIn::Prepares(_)) if has_data => {
-                return Err(refused("not modelled: a script on a persistent volume"));
+                return Err(failed("not modelled: a script on a persistent volume"));
             }
             Some(StandIn::Prepares(images)) => images.start(start)?,
             None => self.images.start(start)?,
         };
-        self.last += 1;
-        let (id, pod_uid) = (ContainerId(self.last), pod_uid.to_owned());
-        self.containers.insert(id, ContainerState { pod_uid, process, ended: false, bystands });
+        self.last_id += 1;
+        let (id, pod_uid) = (ContainerId(self.last_id), pod_uid.to_owned());
+        self.containers.insert(id, ContainerState { pod_uid, process, ended: false, is_sidecar });
         Ok((id, pod.host))
     }
 

@@ -15,7 +15,8 @@ use sha2::{Digest, Sha256};
 /// The maximum number of objects in one list response.
 const MAX_LIST_KEYS: usize = 1000;
 
-/// A stored object and its modification time.
+type Query = BTreeMap<String, String>;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Object {
     content: Bytes,
@@ -39,7 +40,7 @@ pub struct Bucket {
     objects: BTreeMap<String, Object>,
     /// The parts of each incomplete multipart upload, by upload ID and part number.
     uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
-    begun: u64,
+    uploads_started: u64,
 }
 
 /// An HTTP response of the S3 server.
@@ -78,7 +79,6 @@ impl S3Response {
 }
 
 impl Bucket {
-    /// Creates an empty bucket.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
@@ -89,7 +89,6 @@ impl Bucket {
         self.rules = rules.to_vec();
     }
 
-    /// Returns the keys of all objects.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.objects.keys().map(String::as_str)
     }
@@ -117,14 +116,13 @@ impl Bucket {
 
     /// Flips one bit of an object to simulate bit rot. Returns `false` if the object is missing or empty.
     pub fn corrupt_object(&mut self, key: &str) -> bool {
-        let object = self.objects.get_mut(key);
-        object.is_some_and(|object| {
-            let mut content = object.content.to_vec();
-            let middle = content.len() / 2;
-            let byte = content.get_mut(middle).map(|byte| *byte ^= 1);
-            object.content = content.into();
-            byte.is_some()
-        })
+        let Some(object) = self.objects.get_mut(key) else { return false };
+        let mut content = object.content.to_vec();
+        let middle = content.len() / 2;
+        let Some(byte) = content.get_mut(middle) else { return false };
+        *byte ^= 1;
+        object.content = content.into();
+        true
     }
 
     /// Handles an S3 request for `/BUCKET/KEY`.
@@ -141,8 +139,8 @@ impl Bucket {
             return S3Response::from_error(StatusCode::NOT_FOUND, "NoSuchBucket", message);
         }
         let query = parse_query(uri);
-        if let Some(refusal) = self.check_upload_rules(method, &query, headers) {
-            return refusal;
+        if let Some(rejection) = self.check_upload_rules(method, &query, headers) {
+            return rejection;
         }
         match (method, key) {
             (&Method::GET, "") => self.list_objects(&query),
@@ -170,19 +168,19 @@ impl Bucket {
     fn check_upload_rules(
         &self,
         method: &Method,
-        query: &BTreeMap<String, String>,
+        query: &Query,
         headers: &HeaderMap,
     ) -> Option<S3Response> {
-        let has_sum = headers.keys().any(|name| {
+        let has_checksum = headers.keys().any(|name| {
             name.as_str().starts_with("x-amz-checksum-") || name.as_str() == "content-md5"
         });
-        let begins = match *method {
+        let starts_upload = match *method {
             Method::PUT => !query.contains_key("uploadId"),
             Method::POST => query.contains_key("uploads"),
             _ => false,
         };
-        let denied = begins && !headers.contains_key("x-amz-server-side-encryption");
-        if self.rules.contains(&UploadRule::Retention) && method == Method::PUT && !has_sum {
+        let denied = starts_upload && !headers.contains_key("x-amz-server-side-encryption");
+        if self.rules.contains(&UploadRule::Retention) && method == Method::PUT && !has_checksum {
             let message = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters";
             let status = StatusCode::BAD_REQUEST;
             return Some(S3Response::from_error(status, "InvalidRequest", message));
@@ -193,13 +191,7 @@ impl Bucket {
         })
     }
 
-    fn put_object(
-        &mut self,
-        now: Timestamp,
-        key: &str,
-        query: &BTreeMap<String, String>,
-        body: Bytes,
-    ) -> S3Response {
+    fn put_object(&mut self, now: Timestamp, key: &str, query: &Query, body: Bytes) -> S3Response {
         let tag = compute_etag(&body);
         let part = query.get("partNumber").and_then(|it| it.parse().ok());
         match (query.get("uploadId"), part) {
@@ -207,43 +199,30 @@ impl Bucket {
                 Some(parts) => drop(parts.insert(part, body)),
                 None => return no_such_upload(),
             },
-            _ => {
-                let object = Object { content: body, modified: now };
-                self.objects.insert(key.to_owned(), object);
-            }
+            _ => drop(self.objects.insert(key.to_owned(), Object { content: body, modified: now })),
         }
         S3Response::new(StatusCode::OK).with_header(ETAG, tag)
     }
 
     /// Starts or completes a multipart upload. Completing uses all uploaded parts and ignores the request's part list.
-    fn handle_multipart_upload(
-        &mut self,
-        now: Timestamp,
-        key: &str,
-        query: &BTreeMap<String, String>,
-    ) -> S3Response {
+    fn handle_multipart_upload(&mut self, now: Timestamp, key: &str, query: &Query) -> S3Response {
         let Some(upload) = query.get("uploadId") else {
-            self.begun += 1;
-            let upload = format!("upload-{}", self.begun);
+            self.uploads_started += 1;
+            let upload = format!("upload-{}", self.uploads_started);
             self.uploads.insert(upload.clone(), BTreeMap::new());
             let content = format!("<Key>{}</Key><UploadId>{upload}</UploadId>", escape_xml(key));
             return S3Response::from_xml("InitiateMultipartUploadResult", &content);
         };
-        let Some(parts) = self.uploads.remove(upload) else {
-            return no_such_upload();
-        };
+        let Some(parts) = self.uploads.remove(upload) else { return no_such_upload() };
         let content: Bytes = parts.into_values().flatten().collect::<Vec<u8>>().into();
         let etag = compute_etag(&content);
-        let object = Object { content, modified: now };
-        self.objects.insert(key.to_owned(), object);
+        self.objects.insert(key.to_owned(), Object { content, modified: now });
         let etag = etag.replace('"', "&quot;");
         S3Response::from_xml("CompleteMultipartUploadResult", &format!("<ETag>{etag}</ETag>"))
     }
 
     fn get_object(&self, key: &str, headers: &HeaderMap, with_body: bool) -> S3Response {
-        let Some(object) = self.objects.get(key) else {
-            return no_such_key(key, with_body);
-        };
+        let Some(object) = self.objects.get(key) else { return no_such_key(key, with_body) };
         let total = object.content.len();
         let range = headers.get(RANGE).and_then(|range| range.to_str().ok());
         let range = range.and_then(|range| parse_range(range, total));
@@ -253,26 +232,25 @@ impl Bucket {
         };
         let content = object.content.slice(from..to);
         let modified = object.modified.to_zoned(TimeZone::UTC);
-        let mut answer = S3Response::new(status)
+        let mut response = S3Response::new(status)
             .with_header(ETAG, compute_etag(&object.content))
             .with_header(CONTENT_LENGTH, content.len().to_string())
             .with_header(LAST_MODIFIED, modified.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string());
         if range.is_some() {
             let range = format!("bytes {from}-{}/{total}", to.saturating_sub(1));
-            answer = answer.with_header(CONTENT_RANGE, range);
+            response = response.with_header(CONTENT_RANGE, range);
         }
         if with_body {
-            answer.body = content;
+            response.body = content;
         }
-        answer
+        response
     }
 
-    fn list_objects(&self, query: &BTreeMap<String, String>) -> S3Response {
+    fn list_objects(&self, query: &Query) -> S3Response {
         let text = |name: &str| query.get(name).map(String::as_str).unwrap_or_default();
         let (prefix, after) = (text("prefix"), text("continuation-token"));
-        let mut found = self.objects.iter();
-        let mut found = found.by_ref().filter(|(key, _)| key.starts_with(prefix));
-        let mut found = found.by_ref().filter(|(key, _)| key.as_str() > after);
+        let mut found =
+            self.objects.iter().filter(|(key, _)| key.starts_with(prefix) && key.as_str() > after);
         let (mut content, mut last) = (String::new(), "");
         for (key, object) in found.by_ref().take(MAX_LIST_KEYS) {
             let etag = compute_etag(&object.content).replace('"', "&quot;");
@@ -298,13 +276,13 @@ impl Bucket {
 
 /// Builds a 404 `NoSuchKey` response. Responses to HEAD have no body.
 fn no_such_key(key: &str, with_body: bool) -> S3Response {
-    let mut answer = S3Response::new(StatusCode::NOT_FOUND);
+    let mut response = S3Response::new(StatusCode::NOT_FOUND);
     if with_body {
         let (code, key) = ("<Code>NoSuchKey</Code>", escape_xml(key));
         let message = "<Message>The specified key does not exist.</Message>";
-        answer.body = format!("<Error>{code}{message}<Key>{key}</Key></Error>").into();
+        response.body = format!("<Error>{code}{message}<Key>{key}</Key></Error>").into();
     }
-    answer
+    response
 }
 
 fn no_such_upload() -> S3Response {
@@ -331,7 +309,7 @@ fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }
 
-fn parse_query(uri: &Uri) -> BTreeMap<String, String> {
+fn parse_query(uri: &Uri) -> Query {
     let pairs = uri.query().into_iter().flat_map(|query| query.split('&'));
     pairs
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))

@@ -49,8 +49,8 @@ pub trait S3FaultSource: fmt::Debug + Send + Sync {
 #[derive(Clone, Debug)]
 pub struct S3 {
     bucket: Arc<Mutex<Bucket>>,
-    trouble: Arc<Mutex<S3Fault>>,
-    conditions: Option<Arc<dyn S3FaultSource>>,
+    fault: Arc<Mutex<S3Fault>>,
+    fault_source: Option<Arc<dyn S3FaultSource>>,
     clock: Clock,
 }
 
@@ -59,13 +59,13 @@ impl S3 {
     #[must_use]
     pub fn new(bucket: &str, clock: Clock) -> Self {
         let bucket = Arc::new(Mutex::new(Bucket::new(bucket)));
-        Self { bucket, trouble: Arc::default(), conditions: None, clock }
+        Self { bucket, fault: Arc::default(), fault_source: None, clock }
     }
 
-    /// Makes the server take its latency and faults from `conditions`. [`S3::set_fault`] takes precedence.
+    /// Makes the server take its latency and faults from `fault_source`. [`S3::set_fault`] takes precedence.
     #[must_use]
-    pub fn with_fault_source(self, conditions: Arc<dyn S3FaultSource>) -> Self {
-        Self { conditions: Some(conditions), ..self }
+    pub fn with_fault_source(self, fault_source: Arc<dyn S3FaultSource>) -> Self {
+        Self { fault_source: Some(fault_source), ..self }
     }
 
     /// Locks and returns the server's bucket.
@@ -74,8 +74,8 @@ impl S3 {
     }
 
     /// Sets the active fault, replacing the previous one.
-    pub fn set_fault(&self, trouble: S3Fault) {
-        *self.trouble.lock() = trouble;
+    pub fn set_fault(&self, fault: S3Fault) {
+        *self.fault.lock() = fault;
     }
 
     /// Serves connections from `listener` until the future is dropped or `accept` fails.
@@ -111,33 +111,33 @@ impl S3 {
         let (head, body) = request.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let delay =
-            self.conditions.as_ref().map(|it| it.delay(head.method.as_str(), head.uri.path()));
+            self.fault_source.as_ref().map(|it| it.delay(head.method.as_str(), head.uri.path()));
         if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
             tokio::time::sleep(delay).await;
         }
-        let trouble = match (*self.trouble.lock(), &self.conditions) {
-            (S3Fault::None, Some(conditions)) => conditions.trouble(),
-            (trouble, _) => trouble,
+        let fault = match (*self.fault.lock(), &self.fault_source) {
+            (S3Fault::None, Some(fault_source)) => fault_source.trouble(),
+            (fault, _) => fault,
         };
-        let changes = ![Method::GET, Method::HEAD].contains(&head.method);
-        let refuse = |status, code| S3Response::from_error(status, code, "Please try again later.");
-        let answer = match trouble {
+        let is_write = ![Method::GET, Method::HEAD].contains(&head.method);
+        let reject = |status, code| S3Response::from_error(status, code, "Please try again later.");
+        let reply = match fault {
             S3Fault::Stalled => std::future::pending().await,
-            S3Fault::Unavailable => refuse(StatusCode::SERVICE_UNAVAILABLE, "SlowDown"),
-            S3Fault::ReadOnly if changes => refuse(StatusCode::FORBIDDEN, "AccessDenied"),
+            S3Fault::Unavailable => reject(StatusCode::SERVICE_UNAVAILABLE, "SlowDown"),
+            S3Fault::ReadOnly if is_write => reject(StatusCode::FORBIDDEN, "AccessDenied"),
             S3Fault::None | S3Fault::ReadOnly | S3Fault::AnswersLost => {
-                let asked = (&head.method, &head.uri, &head.headers);
-                self.bucket().handle_request(self.clock.now(), asked, body)
+                let request = (&head.method, &head.uri, &head.headers);
+                self.bucket().handle_request(self.clock.now(), request, body)
             }
         };
-        if trouble == S3Fault::AnswersLost && changes {
+        if fault == S3Fault::AnswersLost && is_write {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        let mut response = Response::builder().status(answer.status);
-        for (name, value) in answer.headers {
+        let mut response = Response::builder().status(reply.status);
+        for (name, value) in reply.headers {
             response = response.header(name, value);
         }
-        let response = response.body(Full::new(answer.body));
+        let response = response.body(Full::new(reply.body));
         response.map_err(io::Error::other)
     }
 }

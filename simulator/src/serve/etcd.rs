@@ -22,9 +22,7 @@ const MAX_MEMBERS: u8 = 9;
 /// The size and version of a standalone etcd cluster, written on the command line as `3` or `3@3.5.21`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
-    /// The number of members.
     pub size: u8,
-    /// The etcd version of all members.
     pub version: Version,
 }
 
@@ -68,8 +66,8 @@ pub(super) struct ExitedMember {
 /// The running standalone etcd clusters.
 pub(super) struct StandaloneClusters {
     /// The spec and client URLs of each cluster.
-    pub(super) shown: Vec<(ClusterSpec, Vec<String>)>,
-    ends: FuturesUnordered<BoxFuture<ExitedMember>>,
+    pub(super) endpoints: Vec<(ClusterSpec, Vec<String>)>,
+    exits: FuturesUnordered<BoxFuture<ExitedMember>>,
 }
 
 impl StandaloneClusters {
@@ -83,7 +81,7 @@ impl StandaloneClusters {
         seed: Seed,
         specs: &[ClusterSpec],
     ) -> io::Result<Self> {
-        let mut clusters = Self { shown: Vec::new(), ends: FuturesUnordered::new() };
+        let mut clusters = Self { endpoints: Vec::new(), exits: FuturesUnordered::new() };
         for (number, spec) in specs.iter().enumerate() {
             let cluster = format!("etcd-{}", number + 1);
             let mut hosts = Vec::new();
@@ -105,18 +103,18 @@ impl StandaloneClusters {
                 let (net, resolver) = (Arc::clone(&platform.net), Arc::clone(resolver));
                 let trace = platform.trace.clone();
                 let running = launch(net, resolver, host, platform.clock, trace, start);
-                clusters.ends.push(wait_for_exit(label, running));
+                clusters.exits.push(wait_for_exit(label, running));
             }
             let urls = addresses.iter().map(|ip| format!("http://{ip}:2379"));
-            clusters.shown.push((*spec, urls.collect()));
+            clusters.endpoints.push((*spec, urls.collect()));
         }
         Ok(clusters)
     }
 
     /// Waits for the next member to exit. Never completes if none is left.
     pub(super) async fn next_exit(&mut self) -> ExitedMember {
-        match self.ends.next().await {
-            Some(gone) => gone,
+        match self.exits.next().await {
+            Some(exited) => exited,
             None => std::future::pending().await,
         }
     }
@@ -131,11 +129,9 @@ fn wait_for_exit(name: String, running: Running) -> BoxFuture<ExitedMember> {
 
 /// Returns the etcd flags that statically bootstrap this member.
 fn member_flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
-    let listed: Vec<String> = addresses
-        .iter()
-        .enumerate()
-        .map(|(index, ip)| format!("m{index}=http://{ip}:2380"))
-        .collect();
+    let peers = addresses.iter().enumerate();
+    let listed: Vec<String> =
+        peers.map(|(index, ip)| format!("m{index}=http://{ip}:2380")).collect();
     let own = addresses[member];
     [
         ("name", format!("m{member}")),
@@ -163,8 +159,8 @@ mod tests {
         assert_eq!(read("3@3.5.21"), Ok(ClusterSpec { size: 3, version }));
         assert_eq!(read("1").map(|spec| spec.version), Ok(DEFAULT_VERSION));
         for wrong in ["", "0", "10", "x", "3@", "3@3.5", "@3.5.21", "3@3.5.21@1"] {
-            let refused = read(wrong).unwrap_err().to_string();
-            assert!(refused.contains("SIZE@VERSION"), "{refused}");
+            let error = read(wrong).unwrap_err().to_string();
+            assert!(error.contains("SIZE@VERSION"), "{error}");
         }
     }
 }

@@ -29,8 +29,8 @@ type DnsRecords = BTreeMap<String, BTreeSet<IpAddr>>;
 pub(super) struct HostsFile {
     path: PathBuf,
     file: File,
-    of_the_machine: String,
-    told: Option<DnsRecords>,
+    system_hosts: String,
+    written: Option<DnsRecords>,
 }
 
 impl HostsFile {
@@ -44,21 +44,20 @@ impl HostsFile {
         Ok(Self {
             path: path.to_owned(),
             file: file.map_err(failed)?,
-            of_the_machine: fs::read_to_string("/etc/hosts").unwrap_or_default(),
-            told: None,
+            system_hosts: fs::read_to_string("/etc/hosts").unwrap_or_default(),
+            written: None,
         })
     }
 
     /// Rewrites the file if `names` has changed.
     pub(super) fn update(&mut self, names: DnsRecords) -> Result<(), HostsFileError> {
-        if self.told.as_ref() == Some(&names) {
+        if self.written.as_ref() == Some(&names) {
             return Ok(());
         }
-        let text =
-            format!("{GENERATED_MARKER}\n{}\n{}", self.of_the_machine, format_entries(&names));
+        let text = format!("{GENERATED_MARKER}\n{}\n{}", self.system_hosts, format_entries(&names));
         self.overwrite(&text)
             .map_err(|source| HostsFileError { path: self.path.clone(), source })?;
-        self.told = Some(names);
+        self.written = Some(names);
         Ok(())
     }
 
@@ -116,8 +115,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         fs::write(&path, "127.0.0.1 localhost").unwrap();
-        let refused = HostsFile::create(&path).err().unwrap().to_string();
-        assert!(refused.contains("--hosts"), "{refused}");
+        let error = HostsFile::create(&path).err().unwrap().to_string();
+        assert!(error.contains("--hosts"), "{error}");
         assert_eq!(fs::read_to_string(&path).unwrap(), "127.0.0.1 localhost");
     }
 }

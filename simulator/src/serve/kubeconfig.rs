@@ -99,8 +99,8 @@ mod tests {
         write(&path, address()).unwrap();
         write(&path, address()).unwrap();
         fs::write(&path, "apiVersion: v1").unwrap();
-        let refused = write(&path, address()).unwrap_err();
+        let error = write(&path, address()).unwrap_err();
         fs::remove_file(&path).unwrap();
-        assert!(refused.to_string().contains("--kubeconfig"), "{refused}");
+        assert!(error.to_string().contains("--kubeconfig"), "{error}");
     }
 }

@@ -34,7 +34,6 @@ pub enum MemberStartError {
     /// The member's network host could not be created.
     #[error("start the member: {0}")]
     Start(#[source] io::Error),
-    /// The signal handlers could not be installed.
     #[error("install the SIGINT and SIGTERM handlers: {0}")]
     Signals(#[source] io::Error),
 }
@@ -73,17 +72,17 @@ pub async fn run_member(
     let host = net.add_host("member").map_err(MemberStartError::Start)?;
     let running = launch(net, Arc::new(SystemResolver), host, clock, trace, start);
     let mut exited = running.exited();
-    let mut told = LogPrinter::default();
+    let mut printer = LogPrinter::default();
     loop {
         tokio::select! {
             biased;
             exit = &mut exited => {
-                told.print_new_lines(err, running.logs());
+                printer.print_new_lines(err, running.logs());
                 return Ok(exit.code);
             }
             _ = terminate.recv() => running.terminate(),
             _ = interrupt.recv() => running.terminate(),
-            () = sleep(LOG_POLL_INTERVAL) => told.print_new_lines(err, running.logs()),
+            () = sleep(LOG_POLL_INTERVAL) => printer.print_new_lines(err, running.logs()),
         }
     }
 }
@@ -121,9 +120,9 @@ mod tests {
 
     #[test]
     fn each_line_is_printed_once_as_the_window_slides() {
-        let (mut told, mut out) = (LogPrinter::default(), Vec::new());
+        let (mut printer, mut out) = (LogPrinter::default(), Vec::new());
         for window in [&["a"][..], &["a", "b"], &["b", "c"], &["b", "c"], &["d", "e"]] {
-            told.print_new_lines(&mut out, window.iter().map(|it| (*it).to_owned()).collect());
+            printer.print_new_lines(&mut out, window.iter().map(|it| (*it).to_owned()).collect());
         }
         assert_eq!(String::from_utf8(out).unwrap(), "a\nb\nc\nd\ne\n");
     }

@@ -46,7 +46,6 @@ pub struct ServeOptions {
     pub listen: SocketAddr,
     /// The path of the kubeconfig to write.
     pub kubeconfig: PathBuf,
-    /// Number of nodes.
     pub nodes: usize,
     /// The standalone etcd clusters to run outside Kubernetes.
     pub etcd: Vec<ClusterSpec>,
@@ -62,16 +61,13 @@ pub enum ServeError {
     /// The listen address is in use or does not belong to this machine.
     #[error("listen on {address}: {source}; choose another address with --listen")]
     Listen { address: SocketAddr, source: io::Error },
-    /// The kubeconfig could not be written.
     #[error(transparent)]
     Kubeconfig(#[from] KubeconfigError),
-    /// The hosts file could not be written.
     #[error(transparent)]
     Hosts(#[from] HostsFileError),
     /// The simulated cluster could not start, for example for lack of loopback addresses.
     #[error("start the simulated cluster: {0}")]
     World(#[source] io::Error),
-    /// The signal handlers could not be installed.
     #[error("install the SIGINT and SIGTERM handlers: {0}")]
     Signals(#[source] io::Error),
     /// The simulated control plane crashed, which is a bug in the simulator.
@@ -113,19 +109,19 @@ pub async fn serve_with_hosts(
     // Keep serving even if the output is closed.
     let _ = print_banner(out, address, options, &clusters);
 
-    let mut told = 0;
+    let mut next_line = 0;
     loop {
         tokio::select! {
             _ = interrupt.recv() => break,
             _ = terminate.recv() => break,
             () = sim.world.wait_for_crash() => return Err(ServeError::Broken),
-            gone = clusters.next_exit() => {
-                let words = gone.exit.last_words.last().cloned().unwrap_or_default();
-                let _ = writeln!(out, "{} exited with code {}: {words}", gone.name, gone.exit.code);
+            member = clusters.next_exit() => {
+                let message = member.exit.last_words.last().cloned().unwrap_or_default();
+                let _ = writeln!(out, "{} exited with code {}: {message}", member.name, member.exit.code);
             }
             () = tokio::time::sleep(REFRESH_INTERVAL), if options.verbose || hosts.is_some() => {
                 if options.verbose {
-                    told = print_trace(out, sim.world.trace(), told);
+                    next_line = print_trace(out, sim.world.trace(), next_line);
                 }
                 if let Some(hosts) = &mut hosts {
                     hosts.update(sim.world.dns_records())?;
@@ -134,11 +130,8 @@ pub async fn serve_with_hosts(
         }
     }
     kubeconfig::remove(&options.kubeconfig);
-    let _ = writeln!(
-        out,
-        "\nStopped the simulated cluster and removed {}.",
-        options.kubeconfig.display()
-    );
+    let path = options.kubeconfig.display();
+    let _ = writeln!(out, "\nStopped the simulated cluster and removed {path}.");
     Ok(())
 }
 
@@ -174,7 +167,7 @@ Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
   operator run
 "
     )?;
-    for (spec, urls) in &clusters.shown {
+    for (spec, urls) in &clusters.endpoints {
         writeln!(
             out,
             "A standalone cluster with {spec} is also running:\n\n  export ETCDCTL_ENDPOINTS={}\n",

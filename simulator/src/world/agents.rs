@@ -28,8 +28,7 @@ use super::{
     connector::Connector,
     intercept_layer::Interception,
     interceptor::Interceptor,
-    log_archiver,
-    log_archiver::{HttpHandlerSlot, LogArchiverProcess},
+    log_archiver::{self, HttpHandlerSlot, LogArchiverProcess},
     operator::WorldClock,
     resolver::WorldResolver,
 };
@@ -57,8 +56,8 @@ pub(super) struct EtcdAndAgentImages {
     pub(super) etcd: EtcdImages,
     pub(super) net: Arc<dyn Net>,
     pub(super) names: WorldResolver,
-    pub(super) wire: AgentInterceptorSlot,
-    pub(super) between: VolumeWrapperSlot,
+    pub(super) interceptor: AgentInterceptorSlot,
+    pub(super) volume_wrapper: VolumeWrapperSlot,
 }
 
 /// The subset of the operator's command line that agent pods use.
@@ -79,49 +78,49 @@ impl Images for EtcdAndAgentImages {
         if start.program.image != OPERATOR_IMAGE {
             return self.etcd.start(start);
         }
-        let parsed = CommandLine::try_parse_from(&start.program.argv);
-        let Command::Agent(agent) = parsed
-            .map_err(|error| StartFailed {
-                reason: "RunContainerError".to_owned(),
-                message: error.to_string(),
-            })?
-            .command;
+        let parsed = CommandLine::try_parse_from(&start.program.argv).map_err(|error| {
+            StartFailed { reason: "RunContainerError".to_owned(), message: error.to_string() }
+        })?;
+        let Command::Agent(agent) = parsed.command;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), start.host);
-        let follows = matches!(agent, Agent::Follow(_));
-        let (answers, (asked, stop)) =
-            (HttpHandlerSlot::default(), log_archiver::shutdown_channel());
-        let (disks, wire) = (start.program.disks, self.wire.get().cloned());
+        let is_log_archiver = matches!(agent, Agent::Follow(_));
+        let handler = HttpHandlerSlot::default();
+        let (stop_sender, stop) = log_archiver::shutdown_channel();
+        let (disks, interceptor) = (start.program.disks, self.interceptor.get().cloned());
         let files = start.program.files;
-        let between = self.between.get().cloned();
-        let outside = AgentContext {
-            etcd: Arc::new(PodDial { connector: connector.clone(), wire: wire.clone() }),
+        let volume_wrapper = self.volume_wrapper.get().cloned();
+        let context = AgentContext {
+            etcd: Arc::new(PodDial {
+                connector: connector.clone(),
+                interceptor: interceptor.clone(),
+            }),
             http: http_client(connector),
             folder: Arc::new(move |path| {
                 if path.trim_end_matches('/') == KEYS_MOUNT {
                     return secret_store(&files, KEYS_MOUNT);
                 }
                 let folder = open_volume(&disks, path)?;
-                let folder = match &between {
-                    Some(between) => between(path, folder),
+                let folder = match &volume_wrapper {
+                    Some(volume_wrapper) => volume_wrapper(path, folder),
                     None => folder,
                 };
-                Ok(match &wire {
-                    Some(wire) => wire.folder(path, folder),
+                Ok(match &interceptor {
+                    Some(interceptor) => interceptor.folder(path, folder),
                     None => folder,
                 })
             }),
             variables: start.program.env,
             clock: Arc::new(WorldClock(self.etcd.clock)),
-            serve: answers.serve_callback(&self.net, start.host),
+            serve: handler.serve_callback(&self.net, start.host),
             stop,
         };
         let work = async move {
-            let (code, words) = agent.run_to_exit_status(&outside).await;
-            OneShotExit { code: code.into(), words }
+            let (code, output) = agent.run_to_exit_status(&context).await;
+            OneShotExit { code: code.into(), words: output }
         };
         let running = OneShotProcess::start(self.net.as_ref(), start.host, work.boxed());
-        if follows {
-            return Ok(Box::new(LogArchiverProcess { running, stop: asked, answers }));
+        if is_log_archiver {
+            return Ok(Box::new(LogArchiverProcess { running, stop: stop_sender, handler }));
         }
         Ok(Box::new(running))
     }
@@ -129,7 +128,7 @@ impl Images for EtcdAndAgentImages {
 
 struct PodDial {
     connector: Connector,
-    wire: Option<Arc<dyn Interceptor>>,
+    interceptor: Option<Arc<dyn Interceptor>>,
 }
 
 impl PodDial {
@@ -139,11 +138,12 @@ impl PodDial {
         port: u16,
         tls: Option<TlsClient>,
     ) -> Result<Client, Error> {
-        let other = self.wire.as_ref().and_then(|wire| wire.member(host));
+        let other = self.interceptor.as_ref().and_then(|interceptor| interceptor.member(host));
         let dial = async |host: &str| {
-            let line = self.wire.clone().map(|wire| Interception { wire, die: Arc::new(|| {}) });
+            let interceptor = self.interceptor.clone();
+            let hook = interceptor.map(|it| Interception { interceptor: it, die: Arc::new(|| {}) });
             let (connector, counter) = (self.connector.clone(), CallCounter::default());
-            clients::dial_etcd(connector, host, port, &counter, line, tls.as_ref()).await
+            clients::dial_etcd(connector, host, port, &counter, hook, tls.as_ref()).await
         };
         if let Some(other) = &other
             && let Ok(reached) = dial(other).await

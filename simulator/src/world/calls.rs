@@ -41,23 +41,28 @@ impl CallCounter {
         self.0.lock().clone()
     }
 
-    /// Returns a layer that counts requests to the API server.
     pub(super) fn kubernetes_layer(&self) -> CountLayer {
         CountLayer { counter: self.clone(), count: count_kubernetes }
     }
 
-    /// Returns a layer that counts calls to etcd.
     pub(super) fn etcd_layer(&self) -> CountLayer {
         CountLayer { counter: self.clone(), count: count_etcd }
     }
 }
 
 fn count_kubernetes(calls: &mut ClientCallCounts, method: &Method, uri: &Uri) {
-    let query = uri.query().unwrap_or_default();
-    let watches = query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1");
     calls.accesses.extend(RbacAccess::from_request(method, uri));
-    let verb = if watches { "WATCH" } else { method.as_str() };
-    *calls.kubernetes.entry(format!("{verb} {}", resource_from_path(uri.path()))).or_default() += 1;
+    *calls.kubernetes.entry(kubernetes_call_name(method, uri)).or_default() += 1;
+}
+
+pub(super) fn is_watch(uri: &Uri) -> bool {
+    uri.query().unwrap_or_default().split('&').any(|pair| pair == "watch=true" || pair == "watch=1")
+}
+
+/// Returns the verb and resource of a request, such as `PATCH statefulsets/scale`.
+pub(super) fn kubernetes_call_name(method: &Method, uri: &Uri) -> String {
+    let verb = if is_watch(uri) { "WATCH" } else { method.as_str() };
+    format!("{verb} {}", resource_from_path(uri.path()))
 }
 
 /// Counts a call under its gRPC method, such as `MemberAdd` for `/etcdserverpb.Cluster/MemberAdd`.
@@ -67,7 +72,7 @@ fn count_etcd(calls: &mut ClientCallCounts, _: &Method, uri: &Uri) {
 }
 
 /// Returns the resource and subresource of an API path, such as `pods` or `statefulsets/scale`.
-pub(super) fn resource_from_path(path: &str) -> String {
+fn resource_from_path(path: &str) -> String {
     let mut segments = path.split('/').filter(|segment| !segment.is_empty());
     match segments.next() {
         Some("api") => drop(segments.next()),
@@ -101,7 +106,6 @@ impl<S> Layer<S> for CountLayer {
     }
 }
 
-/// A service whose requests are counted.
 #[derive(Clone)]
 pub(super) struct CountService<S> {
     inner: S,
@@ -125,13 +129,11 @@ where
         let counter = self.layer.counter.clone();
         (self.layer.count)(&mut counter.0.lock(), request.method(), request.uri());
         let access = RbacAccess::from_request(request.method(), request.uri());
-        let seen = move |answer: &Result<Response<B>, S::Error>| {
-            let (Some(access), Ok(answer)) = (access, answer) else {
-                return;
-            };
-            counter.0.lock().accesses.extend(access.implied_by_response(answer.status()));
+        let record_implied = move |response: &Result<Response<B>, S::Error>| {
+            let (Some(access), Ok(response)) = (access, response) else { return };
+            counter.0.lock().accesses.extend(access.implied_by_response(response.status()));
         };
-        self.inner.call(request).inspect(seen).boxed()
+        self.inner.call(request).inspect(record_implied).boxed()
     }
 }
 

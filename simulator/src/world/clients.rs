@@ -36,8 +36,8 @@ pub(super) struct KubeClientParams<'a> {
 ///
 /// # Panics
 /// If the server address or the user agent is invalid.
-pub(super) fn kube_client(caller: KubeClientParams<'_>) -> kube::Client {
-    kube::Client::new(http_service(caller, None, Some(false)), "default")
+pub(super) fn kube_client(params: KubeClientParams<'_>) -> kube::Client {
+    kube::Client::new(http_service(params, None, Some(false)), "default")
 }
 
 /// Creates the operator's Kubernetes client, with the same middleware as in production.
@@ -45,21 +45,21 @@ pub(super) fn kube_client(caller: KubeClientParams<'_>) -> kube::Client {
 /// # Panics
 /// If the server address is invalid.
 pub(super) fn operator_client(
-    caller: KubeClientParams<'_>,
-    line: Option<Interception>,
+    params: KubeClientParams<'_>,
+    hook: Option<Interception>,
     metrics: &Metrics,
 ) -> kube::Client {
-    let told = line.as_ref().and_then(|line| line.wire.asks_again());
-    let reaches = ClientBuilder::new(http_service(caller, line, told), "default");
-    client::build_client(reaches, metrics, &ServerClock::default())
+    let retries = hook.as_ref().and_then(|hook| hook.interceptor.asks_again());
+    let builder = ClientBuilder::new(http_service(params, hook, retries), "default");
+    client::build_client(builder, metrics, &ServerClock::default())
 }
 
-/// Builds the HTTP stack under a `kube::Client`. `asks_again` overrides the operator's retry setting. Retries happen
+/// Builds the HTTP stack under a `kube::Client`. `retries` overrides the operator's retry setting. Retries happen
 /// above the counter and interceptor, so each attempt is a separate call.
 fn http_service(
-    caller: KubeClientParams<'_>,
-    line: Option<Interception>,
-    asks_again: Option<bool>,
+    params: KubeClientParams<'_>,
+    hook: Option<Interception>,
+    retries: Option<bool>,
 ) -> impl Service<
     Request<kube::client::Body>,
     Response = Response<AnyBody>,
@@ -67,20 +67,20 @@ fn http_service(
     Future: Send + 'static,
 > + Send
 + use<> {
-    let url = format!("http://{}", caller.server);
+    let url = format!("http://{}", params.server);
     let config =
         kube::Config::new(url.parse().expect("the API server address is a valid host:port"));
     let config = client::disable_retries(config);
-    let asks_again = asks_again.unwrap_or(config.default_retry);
-    let agent = HeaderValue::from_static(caller.agent);
+    let retries = retries.unwrap_or(config.default_retry);
+    let agent = HeaderValue::from_static(params.agent);
     let http = legacy::Client::builder(TokioExecutor::new())
         .pool_timer(TokioTimer::new())
-        .build::<_, kube::client::Body>(caller.connector);
+        .build::<_, kube::client::Body>(params.connector);
     ServiceBuilder::new()
         .layer(config.base_uri_layer())
-        .option_layer(asks_again.then(|| RetryLayer::new(RetryPolicy::server_retry())))
-        .layer(caller.counter.kubernetes_layer())
-        .layer(InterceptLayer { line, to: CallDestination::Kubernetes })
+        .option_layer(retries.then(|| RetryLayer::new(RetryPolicy::server_retry())))
+        .layer(params.counter.kubernetes_layer())
+        .layer(InterceptLayer { hook, to: CallDestination::Kubernetes })
         .map_request(move |mut request: Request<kube::client::Body>| {
             request.headers_mut().insert(USER_AGENT, agent.clone());
             request
@@ -98,16 +98,25 @@ pub(super) async fn dial_etcd(
     host: &str,
     port: u16,
     counter: &CallCounter,
-    line: Option<Interception>,
+    hook: Option<Interception>,
     tls: Option<&TlsClient>,
 ) -> Result<Client, Error> {
     let connector = connector.with_timeout(CONNECT_TIMEOUT).with_tls(tls.cloned());
     let channel =
         member_endpoint(host, port, tls.is_some())?.connect_with_connector(connector).await?;
+    etcd_client_on(channel, counter, hook).await
+}
+
+/// Creates an etcd client on `channel` whose calls are counted and intercepted.
+pub(super) async fn etcd_client_on(
+    channel: tonic::transport::Channel,
+    counter: &CallCounter,
+    hook: Option<Interception>,
+) -> Result<Client, Error> {
     let counted = ServiceBuilder::new()
         .layer(counter.etcd_layer())
         .map_response(|response: Response<AnyBody>| response.map(tonic::body::Body::new))
-        .layer(InterceptLayer { line, to: CallDestination::Etcd })
+        .layer(InterceptLayer { hook, to: CallDestination::Etcd })
         .map_err(BoxError::from)
         .service(channel);
     Client::from_channel(Channel::Custom(BoxCloneSyncService::new(counted)), None).await

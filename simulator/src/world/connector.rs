@@ -34,13 +34,11 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Creates a connector for the host `from`.
     #[must_use]
     pub fn new(net: Arc<dyn Net>, names: WorldResolver, from: HostId) -> Self {
         Self { net, names, from, limit: CONNECT_TIMEOUT, tls: None }
     }
 
-    /// Sets the connect timeout.
     #[must_use]
     pub fn with_timeout(self, limit: Duration) -> Self {
         Self { limit, ..self }

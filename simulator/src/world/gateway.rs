@@ -56,13 +56,13 @@ impl Gateway {
         if let Some(tap) = self.tap.as_ref().filter(|_| to.port() == API_PORT) {
             return proxy_kubernetes(caller, self.connector, to, tap).await;
         }
-        let mut called = self.connector.connect(&to.ip().to_string(), to.port()).await?;
+        let mut target = self.connector.connect(&to.ip().to_string(), to.port()).await?;
         let mut first = [0; 3];
         caller.peek(&mut first).await?;
         match &self.tap {
             // The HTTP/2 connection preface starts with `PRI`.
-            Some(tap) if first == *b"PRI" => proxy_grpc(caller, called, tap).await,
-            _ => Ok(copy_bidirectional(&mut caller, &mut called).await.map(drop)?),
+            Some(tap) if first == *b"PRI" => proxy_grpc(caller, target, tap).await,
+            _ => Ok(copy_bidirectional(&mut caller, &mut target).await.map(drop)?),
         }
     }
 }
@@ -73,18 +73,16 @@ async fn proxy_kubernetes(
     to: SocketAddr,
     tap: &ClientTap,
 ) -> Result<(), BoxError> {
-    let onwards = ServiceBuilder::new()
+    let upstream = ServiceBuilder::new()
         .layer(tap.counter.kubernetes_layer())
-        .layer(InterceptLayer { line: Some(tap.line.clone()), to: CallDestination::Kubernetes })
+        .layer(InterceptLayer { hook: Some(tap.hook.clone()), to: CallDestination::Kubernetes })
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector))
         .boxed_clone();
     let service = service_fn(move |request| {
-        let onwards = onwards.clone();
+        let upstream = upstream.clone();
         async move {
-            onwards
-                .oneshot(convert_to_json(request, to).await?)
-                .await
-                .map_err(std::io::Error::other)
+            let request = convert_to_json(request, to).await?;
+            upstream.oneshot(request).await.map_err(std::io::Error::other)
         }
     });
     Ok(server::conn::http1::Builder::new().serve_connection(TokioIo::new(caller), service).await?)
@@ -106,11 +104,11 @@ async fn convert_to_json(
     Ok(Request::from_parts(head, body.into()))
 }
 
-async fn proxy_grpc(caller: TcpStream, called: Stream, tap: &ClientTap) -> Result<(), BoxError> {
+async fn proxy_grpc(caller: TcpStream, target: Stream, tap: &ClientTap) -> Result<(), BoxError> {
     // A Go client considers a member ready once it receives data from it, and skips a silent one. So wait for the
     // member's first byte before serving.
-    let (mut from_member, to_member) = tokio::io::split(called);
-    let (to_client, mut heard) = tokio::io::duplex(64 << 10);
+    let (mut from_member, to_member) = tokio::io::split(target);
+    let (to_client, mut relayed) = tokio::io::duplex(64 << 10);
     let (sender, member) = client::conn::http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -122,17 +120,19 @@ async fn proxy_grpc(caller: TcpStream, called: Stream, tap: &ClientTap) -> Resul
         first = timeout(KEEPALIVE_INTERVAL * 2, from_member.read_u8()) => [first??],
         ended = &mut member => return Ok(ended?),
     };
-    let hears =
-        async move { tokio::io::copy(&mut first.as_slice().chain(from_member), &mut heard).await };
+    let relay = async move {
+        tokio::io::copy(&mut first.as_slice().chain(from_member), &mut relayed).await
+    };
     let send = tower::service_fn(move |request| sender.clone().send_request(request));
     let service = service_fn(move |request: Request<Incoming>| {
-        let goes_on = STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
+        let is_streaming =
+            STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
             .map_result(adapt_for_grpc_go)
             .layer(tap.counter.etcd_layer())
             .layer(InterceptLayer {
-                line: (!goes_on).then(|| tap.line.clone()),
+                hook: (!is_streaming).then(|| tap.hook.clone()),
                 to: CallDestination::Etcd,
             })
             .service(send.clone())
@@ -143,7 +143,7 @@ async fn proxy_grpc(caller: TcpStream, called: Stream, tap: &ClientTap) -> Resul
     let mut program = pin!(program.serve_connection(TokioIo::new(caller), service));
     tokio::select! {
         _ = member => {}
-        () = async { drop(hears.await); std::future::pending().await } => {}
+        () = async { drop(relay.await); std::future::pending().await } => {}
         ended = &mut program => return Ok(ended?),
     }
     // Still forward the responses that the member sent before it disconnected.
@@ -154,9 +154,9 @@ async fn proxy_grpc(caller: TcpStream, called: Stream, tap: &ClientTap) -> Resul
 /// Adapts a response for grpc-go. A gRPC error must be headers only, or Go treats it as a broken stream. A connection
 /// error becomes `UNAVAILABLE`, which clients retry.
 fn adapt_for_grpc_go(
-    answer: Result<Response<AnyBody>, BoxError>,
+    result: Result<Response<AnyBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {
-    Ok(match answer {
+    Ok(match result {
         Err(error) => tonic::Status::unavailable(error.to_string()).into_http(),
         Ok(it) if it.headers().contains_key("grpc-status") => {
             it.map(|_| tonic::body::Body::empty())

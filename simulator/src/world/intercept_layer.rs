@@ -23,14 +23,14 @@ pub(super) type KillCallback = Arc<dyn Fn() + Send + Sync>;
 /// An interceptor, together with the callback that kills the process it intercepts.
 #[derive(Clone)]
 pub(super) struct Interception {
-    pub(super) wire: Arc<dyn Interceptor>,
+    pub(super) interceptor: Arc<dyn Interceptor>,
     pub(super) die: KillCallback,
 }
 
-/// A tower layer that applies an interceptor to a client. Does nothing if `line` is `None`.
+/// A tower layer that applies an interceptor to a client. Does nothing if `hook` is `None`.
 #[derive(Clone)]
 pub(super) struct InterceptLayer {
-    pub(super) line: Option<Interception>,
+    pub(super) hook: Option<Interception>,
     pub(super) to: CallDestination,
 }
 
@@ -42,7 +42,6 @@ impl<S> Layer<S> for InterceptLayer {
     }
 }
 
-/// A service whose calls pass through an interceptor.
 #[derive(Clone)]
 pub(super) struct InterceptService<S> {
     inner: S,
@@ -54,7 +53,6 @@ pub(super) type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
 /// A request body that can be built from bytes.
 pub(super) trait BodyFromBytes {
-    /// Creates a body that contains `bytes`.
     fn of_bytes(bytes: Bytes) -> Self;
 }
 
@@ -92,11 +90,11 @@ where
         // The clone that was polled ready is the one to call.
         let ready = self.inner.clone();
         let inner = std::mem::replace(&mut self.inner, ready);
-        let InterceptLayer { line, to } = self.layer.clone();
+        let InterceptLayer { hook, to } = self.layer.clone();
         Box::pin(async move {
-            match line {
+            match hook {
                 None => call_directly(inner, request).await,
-                Some(line) => call_intercepted(inner, request, line, to).await,
+                Some(hook) => call_intercepted(inner, request, hook, to).await,
             }
         })
     }
@@ -119,7 +117,7 @@ where
 async fn call_intercepted<S, B, R>(
     inner: S,
     mut request: Request<B>,
-    line: Interception,
+    hook: Interception,
     to: CallDestination,
 ) -> Result<Response<AnyBody>, BoxError>
 where
@@ -131,38 +129,37 @@ where
     R::Error: Into<BoxError>,
 {
     let call = OutgoingCall::from_request(to, request.method(), request.uri());
-    let ruling = line.wire.rule(&call);
-    match &ruling {
+    let decision = hook.interceptor.rule(&call);
+    match &decision {
         InterceptDecision::Late(time) => tokio::time::sleep(*time).await,
-        InterceptDecision::Refuse(refusal) => return Ok(error_response(to, refusal)),
-        InterceptDecision::DieBefore => return kill_caller(&line.die).await,
+        InterceptDecision::Refuse(error) => return Ok(error_response(to, error)),
+        InterceptDecision::DieBefore => return kill_caller(&hook.die).await,
         InterceptDecision::Pretend => return fake_success(to, request).await,
         InterceptDecision::Pass | InterceptDecision::LoseAnswer | InterceptDecision::DieAfter => {}
     }
-    if let Some(authority) = line.wire.detour(&call) {
+    if let Some(authority) = hook.interceptor.detour(&call) {
         *request.uri_mut() = with_authority(request.uri(), &authority)?;
     }
     if call.has_replaceable_body() {
-        request = rewrite_request(request, &line, &call).await?;
+        request = rewrite_request(request, &hook, &call).await?;
     }
     let response = call_directly(inner, request).await?;
-    match ruling {
+    match decision {
         // The interceptor still sees the response, so it knows whether the call succeeded.
         InterceptDecision::LoseAnswer => {
-            drop(rewrite_response(response, &line, &call).await);
-            let lost = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-            Err(Box::new(lost))
+            drop(rewrite_response(response, &hook, &call).await);
+            Err(Box::new(std::io::Error::from(std::io::ErrorKind::ConnectionReset)))
         }
         InterceptDecision::DieAfter => {
-            drop(rewrite_response(response, &line, &call).await);
-            kill_caller(&line.die).await
+            drop(rewrite_response(response, &hook, &call).await);
+            kill_caller(&hook.die).await
         }
         _ if call.watches && to == CallDestination::Etcd => Ok(response),
         _ if call.watches => {
-            let response = stall_watch(response, line.wire.silence());
-            Ok(rewrite_watch(response, line.wire.retell(&call)))
+            let response = stall_watch(response, hook.interceptor.silence());
+            Ok(rewrite_watch(response, hook.interceptor.retell(&call)))
         }
-        _ => rewrite_response(response, &line, &call).await,
+        _ => rewrite_response(response, &hook, &call).await,
     }
 }
 
@@ -205,7 +202,7 @@ fn with_authority(uri: &Uri, authority: &str) -> Result<Uri, BoxError> {
 
 async fn rewrite_request<B>(
     request: Request<B>,
-    line: &Interception,
+    hook: &Interception,
     call: &OutgoingCall,
 ) -> Result<Request<B>, BoxError>
 where
@@ -213,69 +210,61 @@ where
     B::Error: Into<BoxError>,
 {
     let (mut head, body) = request.into_parts();
-    let bytes = body.collect().await.map_err(Into::into)?.to_bytes();
-    let bytes = match line.wire.request(call, &bytes) {
-        Some(other) => {
-            head.headers.remove(http::header::CONTENT_LENGTH);
-            other
-        }
-        None => bytes,
-    };
+    let mut bytes = body.collect().await.map_err(Into::into)?.to_bytes();
+    if let Some(replacement) = hook.interceptor.request(call, &bytes) {
+        head.headers.remove(http::header::CONTENT_LENGTH);
+        bytes = replacement;
+    }
     Ok(Request::from_parts(head, B::of_bytes(bytes)))
 }
 
 async fn rewrite_response(
     response: Response<AnyBody>,
-    line: &Interception,
+    hook: &Interception,
     call: &OutgoingCall,
 ) -> Result<Response<AnyBody>, BoxError> {
     let (mut head, body) = response.into_parts();
     let collected = body.collect().await?;
     let trailers = collected.trailers().cloned();
-    let bytes = collected.to_bytes();
-    let bytes = match line.wire.answer(call, &bytes) {
-        Some(other) => {
-            head.headers.remove(http::header::CONTENT_LENGTH);
-            other
-        }
-        None => bytes,
-    };
+    let mut bytes = collected.to_bytes();
+    if let Some(replacement) = hook.interceptor.answer(call, &bytes) {
+        head.headers.remove(http::header::CONTENT_LENGTH);
+        bytes = replacement;
+    }
     let trailers = async move { trailers.map(Ok) };
     let body = Full::new(bytes).with_trailers(trailers);
     let body = body.map_err(|never| match never {}).boxed_unsync();
     Ok(Response::from_parts(head, body))
 }
 
-/// Stalls a watch while `silence` is true, then ends it with a 410 "too old resource version" error.
+/// Stalls a watch while `stall` is true, then ends it with a 410 "too old resource version" error.
 fn stall_watch(
     response: Response<AnyBody>,
-    silence: Option<watch::Receiver<bool>>,
+    stall: Option<watch::Receiver<bool>>,
 ) -> Response<AnyBody> {
-    let Some(silence) = silence else {
-        return response;
-    };
+    let Some(stall) = stall else { return response };
     response.map(|body| {
-        let state = (BodyStream::new(body), silence, false);
-        let frames = stream::unfold(state, |(mut frames, mut silence, over)| async move {
+        let state = (BodyStream::new(body), stall, false);
+        let frames = stream::unfold(state, |(mut frames, mut stall, over)| async move {
             if over {
                 return None;
             }
-            let silenced = *silence.borrow();
-            let frame = if silenced {
+            let stalled = *stall.borrow();
+            let frame = if stalled {
                 None
             } else {
                 tokio::select! {
                     biased;
-                    _ = silence.wait_for(|silenced| *silenced) => None,
+                    _ = stall.wait_for(|stalled| *stalled) => None,
                     frame = frames.next() => Some(frame?),
                 }
             };
             match frame {
-                Some(frame) => Some((frame, (frames, silence, false))),
+                Some(frame) => Some((frame, (frames, stall, false))),
                 None => {
                     // A dropped sender also ends the stall.
-                    let _ = silence.wait_for(|silenced| !*silenced).await;
-                    Some((Ok(Frame::data(watch_expired_event())), (frames, silence, true)))
+                    let _ = stall.wait_for(|stalled| !*stalled).await;
+                    Some((Ok(Frame::data(watch_expired_event())), (frames, stall, true)))
                 }
             }
         });
@@ -283,37 +272,39 @@ fn stall_watch(
     })
 }
 
-/// Applies `retell` to every line of a watch response.
-fn rewrite_watch(response: Response<AnyBody>, retell: Option<WatchRewriter>) -> Response<AnyBody> {
-    let Some(retell) = retell else {
-        return response;
-    };
+/// Applies `rewriter` to every line of a watch response.
+fn rewrite_watch(
+    response: Response<AnyBody>,
+    rewriter: Option<WatchRewriter>,
+) -> Response<AnyBody> {
+    let Some(rewriter) = rewriter else { return response };
     response.map(|body| {
-        let state = (BodyStream::new(body), Vec::new(), retell);
-        let frames = stream::unfold(state, |(mut frames, mut begun, retell)| async move {
+        let state = (BodyStream::new(body), Vec::new(), rewriter);
+        let frames = stream::unfold(state, |(mut frames, mut pending, rewriter)| async move {
             let frame = frames.next().await?;
-            let frame = frame
-                .map(|it| it.map_data(|data| rewrite_complete_lines(&mut begun, &data, &retell)));
-            Some((frame, (frames, begun, retell)))
+            let frame = frame.map(|it| {
+                it.map_data(|data| rewrite_complete_lines(&mut pending, &data, &rewriter))
+            });
+            Some((frame, (frames, pending, rewriter)))
         });
         StreamBody::new(frames).boxed_unsync()
     })
 }
 
-/// Appends `piece` to the buffer `begun` and returns the completed lines, rewritten. A partial line stays in the
+/// Appends `chunk` to the buffer `pending` and returns the completed lines, rewritten. A partial line stays in the
 /// buffer.
-fn rewrite_complete_lines(begun: &mut Vec<u8>, piece: &[u8], retell: &WatchRewriter) -> Bytes {
-    begun.extend_from_slice(piece);
-    let end = begun.iter().rposition(|byte| *byte == b'\n');
-    let rest = begun.split_off(end.map_or(0, |end| end + 1));
-    let whole = std::mem::replace(begun, rest);
-    let mut told = Vec::with_capacity(whole.len());
+fn rewrite_complete_lines(pending: &mut Vec<u8>, chunk: &[u8], rewriter: &WatchRewriter) -> Bytes {
+    pending.extend_from_slice(chunk);
+    let end = pending.iter().rposition(|byte| *byte == b'\n');
+    let rest = pending.split_off(end.map_or(0, |end| end + 1));
+    let whole = std::mem::replace(pending, rest);
+    let mut rewritten = Vec::with_capacity(whole.len());
     for line in whole.split_inclusive(|byte| *byte == b'\n') {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
-        told.extend(retell(line).unwrap_or_else(|| line.to_vec()));
-        told.push(b'\n');
+        rewritten.extend(rewriter(line).unwrap_or_else(|| line.to_vec()));
+        rewritten.push(b'\n');
     }
-    told.into()
+    rewritten.into()
 }
 
 fn watch_expired_event() -> Bytes {
@@ -327,8 +318,8 @@ fn watch_expired_event() -> Bytes {
     format!("{line}\n").into()
 }
 
-fn error_response(to: CallDestination, refusal: &InjectedError) -> Response<AnyBody> {
-    let InjectedError { code, reason, message } = refusal;
+fn error_response(to: CallDestination, error: &InjectedError) -> Response<AnyBody> {
+    let InjectedError { code, reason, message } = error;
     let (builder, body) = match to {
         CallDestination::Kubernetes => {
             let status = serde_json::json!({
@@ -360,12 +351,13 @@ mod tests {
 
     #[test]
     fn watch_lines_are_rewritten_across_chunks() {
-        let retell: WatchRewriter = Box::new(|line| (line == b"one").then(|| b"two".to_vec()));
-        let mut begun = Vec::new();
-        let mut told = |piece: &[u8]| rewrite_complete_lines(&mut begun, piece, &retell).to_vec();
-        assert_eq!(told(b"on"), b"");
-        assert_eq!(told(b"e\nother\non"), b"two\nother\n");
-        assert_eq!(told(b"e\n"), b"two\n");
+        let rewriter: WatchRewriter = Box::new(|line| (line == b"one").then(|| b"two".to_vec()));
+        let mut pending = Vec::new();
+        let mut feed =
+            |chunk: &[u8]| rewrite_complete_lines(&mut pending, chunk, &rewriter).to_vec();
+        assert_eq!(feed(b"on"), b"");
+        assert_eq!(feed(b"e\nother\non"), b"two\nother\n");
+        assert_eq!(feed(b"e\n"), b"two\n");
     }
 
     #[test]

@@ -9,12 +9,11 @@ use http::{Method, Uri};
 use object_store::ObjectStore;
 use tokio::sync::watch;
 
-use super::calls::{ETCD_READ_METHODS, resource_from_path};
+use super::calls::{ETCD_READ_METHODS, is_watch, kubernetes_call_name};
 
 /// A Kubernetes or etcd call that is about to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingCall {
-    /// The server being called.
     pub to: CallDestination,
     /// The call's name, such as `PATCH statefulsets/scale` or `MemberAdd`.
     pub name: String,
@@ -22,16 +21,13 @@ pub struct OutgoingCall {
     pub path: String,
     /// Whether the call modifies state.
     pub writes: bool,
-    /// Whether the call is a watch.
     pub watches: bool,
 }
 
 /// The kind of server that a call goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallDestination {
-    /// The API server.
     Kubernetes,
-    /// An etcd member.
     Etcd,
 }
 
@@ -61,7 +57,6 @@ pub struct InjectedError {
     pub code: u16,
     /// The reason in the Kubernetes `Status`, such as `Conflict`.
     pub reason: &'static str,
-    /// The human-readable error message.
     pub message: String,
 }
 
@@ -127,21 +122,12 @@ impl OutgoingCall {
     pub(super) fn from_request(to: CallDestination, method: &Method, uri: &Uri) -> Self {
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let last = uri.path().rsplit('/').next().unwrap_or_default();
-        let mut words = uri.query().unwrap_or_default().split('&');
-        let watches = match to {
+        let (name, writes, watches) = match to {
             CallDestination::Kubernetes => {
-                words.any(|pair| pair == "watch=true" || pair == "watch=1")
-            }
-            CallDestination::Etcd => last == "Watch",
-        };
-        let (name, writes) = match to {
-            CallDestination::Kubernetes => {
-                let verb = if watches { "WATCH" } else { method.as_str() };
-                let name = format!("{verb} {}", resource_from_path(uri.path()));
-                (name, *method != Method::GET)
+                (kubernetes_call_name(method, uri), *method != Method::GET, is_watch(uri))
             }
             CallDestination::Etcd => {
-                (last.to_owned(), !watches && !ETCD_READ_METHODS.contains(&last))
+                (last.to_owned(), !ETCD_READ_METHODS.contains(&last), last == "Watch")
             }
         };
         Self { to, name, path: path.to_owned(), writes, watches }
@@ -150,7 +136,10 @@ impl OutgoingCall {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{
+        CallDestination::{Etcd, Kubernetes},
+        *,
+    };
 
     #[test]
     fn calls_are_classified_as_reads_writes_or_watches() {
@@ -159,20 +148,13 @@ mod tests {
             (call.name, call.writes, call.watches)
         };
         let sets = "http://k/apis/apps/v1/namespaces/a/statefulsets/demo";
-        assert_eq!(
-            call(CallDestination::Kubernetes, Method::PATCH, sets),
-            ("PATCH statefulsets".to_owned(), true, false)
-        );
-        assert_eq!(
-            call(CallDestination::Kubernetes, Method::GET, "http://k/api/v1/pods?watch=true"),
-            ("WATCH pods".to_owned(), false, true)
-        );
+        let patch = call(Kubernetes, Method::PATCH, sets);
+        assert_eq!(patch, ("PATCH statefulsets".to_owned(), true, false));
+        let watch = "http://k/api/v1/pods?watch=true";
+        assert_eq!(call(Kubernetes, Method::GET, watch), ("WATCH pods".to_owned(), false, true));
         let add = "http://m/etcdserverpb.Cluster/MemberAdd";
-        assert_eq!(
-            call(CallDestination::Etcd, Method::POST, add),
-            ("MemberAdd".to_owned(), true, false)
-        );
+        assert_eq!(call(Etcd, Method::POST, add), ("MemberAdd".to_owned(), true, false));
         let list = "http://m/etcdserverpb.Cluster/MemberList";
-        assert!(!call(CallDestination::Etcd, Method::POST, list).1);
+        assert!(!call(Etcd, Method::POST, list).1);
     }
 }

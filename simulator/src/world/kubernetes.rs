@@ -29,11 +29,11 @@ use crate::{
 
 /// Signs a certificate for the simulated cert-manager, using the operator's own CA code.
 pub(super) fn sign_certificate(
-    authority: PemKeyPair,
+    ca: PemKeyPair,
     names: &[String],
     now: Timestamp,
 ) -> Result<PemKeyPair, String> {
-    let PemKeyPair { certificate, key } = authority;
+    let PemKeyPair { certificate, key } = ca;
     let signed =
         ::operator::tls::CertKeyPair { certificate, key }.issue_server_certificate(names, now);
     let signed = signed.map_err(|error| error.to_string())?;
@@ -152,8 +152,7 @@ impl World {
             if api.resource_of_kind("cert-manager.io/v1", "Certificate").is_some() {
                 return Ok(());
             }
-            let mut kinds = cert_manager::crds().into_iter();
-            kinds.try_for_each(|kind| api.install_crd(now, kind))
+            cert_manager::crds().into_iter().try_for_each(|crd| api.install_crd(now, crd))
         })
     }
 
@@ -171,9 +170,9 @@ impl World {
         });
     }
 
-    /// Adds a new node in the same zone as the removed node `gone`.
-    pub fn replace_node(&self, gone: &str) {
-        self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, gone));
+    /// Adds a new node in the same zone as the node `removed`.
+    pub fn replace_node(&self, removed: &str) {
+        self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, removed));
     }
 
     fn with_control_plane(
@@ -193,8 +192,7 @@ impl World {
 /// Returns the operator's CRDs. Also installs them in a throwaway API server, so that the CEL parser initializes its
 /// process-wide tables outside any simulation.
 fn load_operator_crds() -> Vec<Value> {
-    let crds = ::operator::api::crds();
-    let crds = crds.map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
+    let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     let mut server = ApiServer::starting_at(0, Timestamp::UNIX_EPOCH);
     let now = Timestamp::UNIX_EPOCH;
     for crd in &crds {

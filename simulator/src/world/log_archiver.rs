@@ -13,7 +13,6 @@ use operator::agent::{HttpServerStarter, RequestHandler, ShutdownSignal, serve_h
 use tokio::sync::watch;
 
 use crate::{
-    etcd::StatusSnapshot,
     kubernetes::runtime::HttpProbe,
     net::{BoxFuture, HostId, Net},
     runtime::{OneShotProcess, Process},
@@ -31,19 +30,17 @@ impl HttpHandlerSlot {
         host: HostId,
     ) -> Arc<HttpServerStarter> {
         let (slot, net) = (self.clone(), Arc::clone(net));
-        Arc::new(move |address: SocketAddr, page: RequestHandler| {
+        Arc::new(move |address: SocketAddr, handler: RequestHandler| {
             let (slot, net) = (slot.clone(), Arc::clone(&net));
             Box::pin(async move {
                 let mut listener = net.bind(host, address.port()).await?;
                 // The agent registers its handler only once.
-                let _ = slot.0.set(Arc::clone(&page));
+                let _ = slot.0.set(Arc::clone(&handler));
                 let on_host = Arc::clone(&net);
                 let serving = async move {
                     while let Ok((stream, _)) = listener.accept().await {
-                        on_host.spawn(
-                            host,
-                            Box::pin(serve_http_connection(stream, Arc::clone(&page))),
-                        );
+                        let connection = serve_http_connection(stream, Arc::clone(&handler));
+                        on_host.spawn(host, Box::pin(connection));
                     }
                 };
                 net.spawn(host, Box::pin(serving));
@@ -55,9 +52,9 @@ impl HttpHandlerSlot {
 
 /// Returns a sender that signals SIGTERM, and the future with which the agent waits for it.
 pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
-    let (sender, mut asked) = watch::channel(false);
+    let (sender, mut receiver) = watch::channel(false);
     let stop = async move {
-        if asked.wait_for(|it| *it).await.is_err() {
+        if receiver.wait_for(|it| *it).await.is_err() {
             // The sender was dropped, so SIGTERM can never arrive.
             std::future::pending::<()>().await;
         }
@@ -69,7 +66,7 @@ pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
 pub(super) struct LogArchiverProcess {
     pub(super) running: OneShotProcess,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) answers: HttpHandlerSlot,
+    pub(super) handler: HttpHandlerSlot,
 }
 
 impl Process for LogArchiverProcess {
@@ -81,16 +78,8 @@ impl Process for LogArchiverProcess {
         self.running.exited()
     }
 
-    fn glance(&self) -> Option<StatusSnapshot> {
-        None
-    }
-
-    fn grow_database(&self, _: u64) -> bool {
-        false
-    }
-
     fn status_at_once(&self, probe: &HttpProbe) -> Option<u16> {
-        self.answers.0.get().map(|page| page(&probe.path).0.as_u16())
+        self.handler.0.get().map(|handler| handler(&probe.path).0.as_u16())
     }
 
     fn logs(&self) -> Vec<String> {

@@ -67,7 +67,6 @@ pub use resolver::{ServiceRouter, WorldResolver};
 
 /// The DNS name of the API server.
 pub const API_SERVER: &str = "kubernetes.default.svc";
-/// Port of the API server.
 pub const API_PORT: u16 = 6443;
 
 /// Configuration of a [`World`].
@@ -75,7 +74,6 @@ pub const API_PORT: u16 = 6443;
 pub struct WorldOptions {
     /// The seed from which all of the world's randomness is derived.
     pub seed: Seed,
-    /// Number of nodes.
     pub nodes: usize,
     /// The delays of the simulated control plane.
     pub timings: Timings,
@@ -102,9 +100,7 @@ pub type Station = RuntimeContext;
 /// The network, clock and trace on which a [`World`] runs.
 #[derive(Clone)]
 pub struct Platform {
-    /// The network that connects all hosts.
     pub net: Arc<dyn Net>,
-    /// The world's wall clock.
     pub clock: Clock,
     /// The log of all requests, faults and state changes.
     pub trace: Trace,
@@ -207,13 +203,11 @@ impl World {
         while driven.changed().await.is_ok() {}
     }
 
-    /// Returns the network that connects all hosts.
     #[must_use]
     pub fn net(&self) -> &Arc<dyn Net> {
         &self.inner.platform.net
     }
 
-    /// Returns the world's wall clock.
     #[must_use]
     pub fn clock(&self) -> &Clock {
         &self.inner.platform.clock

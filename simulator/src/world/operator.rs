@@ -1,13 +1,13 @@
 //! Runs the operator under test on a simulated host, with unmodified clients that use the world's network.
 
-use std::{future::Future, pin::Pin, sync::Arc};
+use std::sync::Arc;
 
 use etcd_client::{Client, Error};
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use operator::{
     Backend, Dial, Metrics, Options,
-    backend::{CONNECT_TIMEOUT, http_get, http_get::HttpGetError},
+    backend::{BoxFuture, CONNECT_TIMEOUT, http_get, http_get::HttpGetError},
     tls::TlsClient,
 };
 use parking_lot::Mutex;
@@ -27,7 +27,6 @@ use crate::{
 pub enum OperatorExit {
     /// The operator shut down gracefully on request.
     Stopped,
-    /// The operator was killed.
     Killed,
 }
 
@@ -41,7 +40,7 @@ pub struct Operator {
     ended: Arc<Mutex<Option<OperatorExit>>>,
     /// Notified each time the operator is killed.
     killed: Arc<Notify>,
-    wire: Option<Arc<dyn Interceptor>>,
+    interceptor: Option<Arc<dyn Interceptor>>,
 }
 
 /// Returns the default operator options with the agent image set, as when the operator runs in a pod.
@@ -66,7 +65,7 @@ impl World {
     pub fn start_operator_on(
         &self,
         options: Options,
-        wire: Option<Arc<dyn Interceptor>>,
+        interceptor: Option<Arc<dyn Interceptor>>,
     ) -> std::io::Result<Operator> {
         let host = self.add_operator_host("operator")?;
         let (stop, _) = watch::channel(false);
@@ -77,7 +76,7 @@ impl World {
             stop: Arc::new(stop),
             ended: Arc::default(),
             killed: Arc::default(),
-            wire,
+            interceptor,
         };
         operator.spawn_process(options);
         Ok(operator)
@@ -98,9 +97,9 @@ impl Operator {
     fn spawn_process(&self, options: Options) {
         let (world, host, counter) = (self.world.clone(), self.host, self.counter.clone());
         let (mut stopped, ended) = (self.stop.subscribe(), Arc::clone(&self.ended));
-        let line = self.interception();
+        let hook = self.interception();
         let process = async move {
-            let backend = build_backend(&world, host, counter, line, &options.metrics);
+            let backend = build_backend(&world, host, counter, hook, &options.metrics);
             let shutdown = async move {
                 // Also stop if the handle is dropped, because nothing could stop the operator later.
                 let _ = stopped.wait_for(|stop| *stop).await;
@@ -136,7 +135,7 @@ impl Operator {
     }
 
     fn interception(&self) -> Option<Interception> {
-        let wire = Arc::clone(self.wire.as_ref()?);
+        let interceptor = Arc::clone(self.interceptor.as_ref()?);
         // Use a weak reference: a full handle would form a cycle through the operator's own task.
         let (world, host) = (Arc::downgrade(&self.world.inner), self.host);
         let (ended, killed) = (Arc::clone(&self.ended), Arc::clone(&self.killed));
@@ -146,7 +145,7 @@ impl Operator {
             *ended.lock() = Some(OperatorExit::Killed);
             killed.notify_one();
         });
-        Some(Interception { wire, die })
+        Some(Interception { interceptor, die })
     }
 
     /// Waits until the operator is killed.
@@ -154,7 +153,6 @@ impl Operator {
         self.killed.notified().await;
     }
 
-    /// Returns the operator's network host.
     #[must_use]
     pub fn host(&self) -> HostId {
         self.host
@@ -197,14 +195,14 @@ fn build_backend(
     world: &World,
     host: HostId,
     counter: CallCounter,
-    line: Option<Interception>,
+    hook: Option<Interception>,
     metrics: &Metrics,
 ) -> Backend {
     let server = format!("{API_SERVER}:{API_PORT}");
-    let caller = world.client_params(host, &server, "operator", &counter);
+    let params = world.client_params(host, &server, "operator", &counter);
     Backend {
-        kube: clients::operator_client(caller, line.clone(), metrics),
-        etcd: Arc::new(WorldDial { world: world.clone(), host, counter, line }),
+        kube: clients::operator_client(params, hook.clone(), metrics),
+        etcd: Arc::new(WorldDial { world: world.clone(), host, counter, hook }),
         clock: Arc::new(WorldClock(*world.clock())),
     }
 }
@@ -213,19 +211,15 @@ struct WorldDial {
     world: World,
     host: HostId,
     counter: CallCounter,
-    line: Option<Interception>,
+    hook: Option<Interception>,
 }
 
 impl Dial for WorldDial {
-    fn dial(
-        &self,
-        host: &str,
-        port: u16,
-    ) -> Pin<Box<dyn Future<Output = Result<Client, Error>> + Send + '_>> {
+    fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let (connector, host) = (self.world.connector(self.host), host.to_owned());
-        let (counter, line) = (&self.counter, self.line.clone());
+        let (counter, hook) = (&self.counter, self.hook.clone());
         Box::pin(
-            async move { clients::dial_etcd(connector, &host, port, counter, line, None).await },
+            async move { clients::dial_etcd(connector, &host, port, counter, hook, None).await },
         )
     }
 
@@ -234,11 +228,11 @@ impl Dial for WorldDial {
         host: &str,
         port: u16,
         tls: &TlsClient,
-    ) -> Pin<Box<dyn Future<Output = Result<Client, Error>> + Send + '_>> {
+    ) -> BoxFuture<'_, Result<Client, Error>> {
         let (connector, host) = (self.world.connector(self.host), host.to_owned());
-        let (counter, line, tls) = (&self.counter, self.line.clone(), tls.clone());
+        let (counter, hook, tls) = (&self.counter, self.hook.clone(), tls.clone());
         Box::pin(async move {
-            clients::dial_etcd(connector, &host, port, counter, line, Some(&tls)).await
+            clients::dial_etcd(connector, &host, port, counter, hook, Some(&tls)).await
         })
     }
 
@@ -247,7 +241,7 @@ impl Dial for WorldDial {
         host: &str,
         port: u16,
         path: &str,
-    ) -> Pin<Box<dyn Future<Output = Result<String, HttpGetError>> + Send + '_>> {
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
         let connector = self.world.connector(self.host).with_timeout(CONNECT_TIMEOUT);
         let (host, path) = (host.to_owned(), path.to_owned());
         Box::pin(async move {

@@ -4,6 +4,8 @@
 
 use http::{Method, StatusCode, Uri};
 
+use super::calls::is_watch;
+
 /// The RBAC attributes of an API request: verb, group, resource and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RbacAccess {
@@ -21,10 +23,8 @@ impl RbacAccess {
     /// Returns the access that a request needs, or `None` for a non-resource request.
     pub(super) fn from_request(method: &Method, uri: &Uri) -> Option<Self> {
         let path = ResourcePath::parse(uri.path())?;
-        let query = uri.query().unwrap_or_default();
-        let watches = query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1");
         let verb = match (method.as_str(), path.named) {
-            ("GET", _) if watches => "watch",
+            ("GET", _) if is_watch(uri) => "watch",
             ("GET", true) => "get",
             ("GET", false) => "list",
             ("POST", _) => "create",

@@ -46,8 +46,7 @@ impl WorldResolver {
 
     /// Adds a static entry that maps `name` to `ip`.
     pub fn add_static_entry(&self, name: &str, ip: IpAddr) {
-        let mut own = self.own.lock();
-        own.insert(name.to_owned(), ip);
+        self.own.lock().insert(name.to_owned(), ip);
     }
 
     /// Resolves `host:port` to the socket address for one connection attempt.

@@ -21,18 +21,18 @@ pub struct SimWorld {
     /// The container runtime, which gives access to each pod's host and disks.
     pub pods: SimRuntime,
     agents: AgentInterceptorSlot,
-    between: VolumeWrapperSlot,
+    volume_wrapper: VolumeWrapperSlot,
 }
 
 impl SimWorld {
     /// Sets the interceptor for all agent pods (not the operator itself). Only the first call has an effect.
-    pub fn set_agent_interceptor(&self, wire: Arc<dyn Interceptor>) {
-        let _ = self.agents.set(wire);
+    pub fn set_agent_interceptor(&self, interceptor: Arc<dyn Interceptor>) {
+        let _ = self.agents.set(interceptor);
     }
 
     /// Sets a wrapper for the volumes mounted in agent pods. Only the first call has an effect.
-    pub fn set_volume_wrapper(&self, between: Arc<VolumeWrapper>) {
-        let _ = self.between.set(between);
+    pub fn set_volume_wrapper(&self, volume_wrapper: Arc<VolumeWrapper>) {
+        let _ = self.volume_wrapper.set(volume_wrapper);
     }
 
     /// Starts a world inside a simulation. `versions` lists the etcd images that can be pulled; if it is empty, all
@@ -61,9 +61,8 @@ impl SimWorld {
     ) -> io::Result<Self> {
         let seed = options.seed.derive("etcd");
         let (mut pods, agents) = (None, AgentInterceptorSlot::default());
-        let between = VolumeWrapperSlot::default();
+        let volume_wrapper = VolumeWrapperSlot::default();
         let runtime = |context: RuntimeContext| {
-            let names = context.names.clone();
             let etcd = EtcdImages {
                 net: Arc::clone(&platform.net),
                 resolver: context.resolver,
@@ -76,9 +75,9 @@ impl SimWorld {
             let images = EtcdAndAgentImages {
                 etcd,
                 net: Arc::clone(&platform.net),
-                names,
-                wire: Arc::clone(&agents),
-                between: Arc::clone(&between),
+                names: context.names,
+                interceptor: Arc::clone(&agents),
+                volume_wrapper: Arc::clone(&volume_wrapper),
             };
             let runtime =
                 SimRuntime::new(Arc::clone(&platform.net), platform.clock, images, context.wake)
@@ -89,6 +88,6 @@ impl SimWorld {
         let pods = pods.ok_or_else(|| {
             io::Error::other("the world started without creating a container runtime")
         })?;
-        Ok(Self { world, pods, agents, between })
+        Ok(Self { world, pods, agents, volume_wrapper })
     }
 }

@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
-use etcd_client::{Channel, Client, Error};
-use tower::{BoxError, ServiceBuilder, service_fn, util::BoxCloneSyncService};
+use etcd_client::{Client, Error};
+use tower::{ServiceBuilder, service_fn};
 
 use super::{
     calls::CallCounter,
-    intercept_layer::{AnyBody, InterceptLayer, Interception},
+    clients::etcd_client_on,
+    intercept_layer::{InterceptLayer, Interception},
     interceptor::{CallDestination, Interceptor},
 };
 
@@ -17,19 +18,17 @@ use super::{
 #[derive(Clone)]
 pub struct ClientTap {
     pub(super) counter: CallCounter,
-    pub(super) line: Interception,
+    pub(super) hook: Interception,
 }
 
 impl ClientTap {
     /// Creates a tap. `die` is called when the interceptor decides to kill the process.
     pub fn new(
         counter: CallCounter,
-        wire: Arc<dyn Interceptor>,
+        interceptor: Arc<dyn Interceptor>,
         die: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        let die = Arc::new(die);
-        let line = Interception { wire, die };
-        Self { counter, line }
+        Self { counter, hook: Interception { interceptor, die: Arc::new(die) } }
     }
 
     /// Wraps `client` so that its requests are counted and intercepted.
@@ -43,7 +42,7 @@ impl ClientTap {
         let tapped = ServiceBuilder::new()
             .layer(self.counter.kubernetes_layer())
             .layer(InterceptLayer {
-                line: Some(self.line.clone()),
+                hook: Some(self.hook.clone()),
                 to: CallDestination::Kubernetes,
             })
             .service(send);
@@ -58,12 +57,6 @@ impl ClientTap {
         &self,
         channel: tonic::transport::Channel,
     ) -> Result<Client, Error> {
-        let tapped = ServiceBuilder::new()
-            .layer(self.counter.etcd_layer())
-            .map_response(|response: http::Response<AnyBody>| response.map(tonic::body::Body::new))
-            .layer(InterceptLayer { line: Some(self.line.clone()), to: CallDestination::Etcd })
-            .map_err(BoxError::from)
-            .service(channel);
-        Client::from_channel(Channel::Custom(BoxCloneSyncService::new(tapped)), None).await
+        etcd_client_on(channel, &self.counter, Some(self.hook.clone())).await
     }
 }

@@ -96,12 +96,12 @@ type Syscall =
 /// statically linked program our override is the only definition.
 #[cfg(target_arch = "x86_64")]
 unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
-    let answer;
+    let result;
     // SAFETY: the caller guarantees valid arguments, and `syscall` clobbers only the listed registers.
     unsafe {
         std::arch::asm!(
             "syscall",
-            inlateout("rax") number => answer,
+            inlateout("rax") number => result,
             in("rdi") a,
             in("rsi") b,
             in("rdx") c,
@@ -113,19 +113,19 @@ unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
             options(nostack),
         );
     }
-    answer
+    result
 }
 
 /// Makes a raw system call on AArch64 and returns its result or a negated errno.
 #[cfg(target_arch = "aarch64")]
 unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
-    let answer;
+    let result;
     // SAFETY: the caller guarantees valid arguments, and `svc` clobbers only `x0`.
     unsafe {
         std::arch::asm!(
             "svc 0",
             in("x8") number,
-            inlateout("x0") a => answer,
+            inlateout("x0") a => result,
             in("x1") b,
             in("x2") c,
             in("x3") d,
@@ -134,7 +134,7 @@ unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
             options(nostack),
         );
     }
-    answer
+    result
 }
 
 /// The largest errno. A raw system call signals an error with a result in `-MAX_ERRNO..0`.
@@ -162,12 +162,12 @@ pub(super) unsafe extern "C" fn syscall(
             as c_long;
     }
     // SAFETY: the caller guarantees valid arguments for this system call.
-    let answer = unsafe { raw_syscall([number, a, b, c, d, e, f]) };
-    if !(-MAX_ERRNO..0).contains(&answer) {
-        return answer;
+    let result = unsafe { raw_syscall([number, a, b, c, d, e, f]) };
+    if !(-MAX_ERRNO..0).contains(&result) {
+        return result;
     }
     // SAFETY: `__errno_location` returns a valid pointer to this thread's errno.
-    unsafe { *libc::__errno_location() = libc::c_int::try_from(-answer).unwrap_or_default() };
+    unsafe { *libc::__errno_location() = libc::c_int::try_from(-result).unwrap_or_default() };
     -1
 }
 

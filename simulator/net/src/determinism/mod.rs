@@ -69,14 +69,12 @@ pub enum NotDeterministic {
 pub struct SimulationOptions {
     /// The seed from which all randomness is derived.
     pub seed: Seed,
-    /// Configuration of the simulated network.
     pub net: SimNetOptions,
     /// The maximum number of trace lines kept in memory. The trace hash also covers dropped lines.
     pub keep_lines: usize,
 }
 
 impl SimulationOptions {
-    /// Creates the default options with the given seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { seed: Seed(seed), net: SimNetOptions::default(), keep_lines: 100_000 }
@@ -88,7 +86,6 @@ impl SimulationOptions {
 pub struct Simulation {
     /// The root seed. Use [`Seed::stream`] to get an RNG from it.
     pub seed: Seed,
-    /// The simulated network.
     pub net: SimNet,
     /// The simulated wall clock, starting at 2026-01-01T00:00:00Z.
     pub clock: Clock,

@@ -51,14 +51,14 @@ pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
 
 /// Runs a once-per-process initializer on a separate thread with fixed entropy. Otherwise the first simulation would
 /// consume entropy for it and diverge from later runs of the same seed.
-pub fn run_with_fixed_entropy<T: Send>(make: impl FnOnce() -> T + Send) -> T {
+pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     let alone = || {
         interpose::enable_on_thread(0, Duration::ZERO);
         AHASH_KEYS.set(Some(0));
-        make()
+        init()
     };
-    let made = thread::scope(|scope| scope.spawn(alone).join());
-    made.unwrap_or_else(|panic| resume_unwind(panic))
+    let result = thread::scope(|scope| scope.spawn(alone).join());
+    result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Switches this thread to simulated entropy and clocks. The thread must be new, so that no library has initialized a

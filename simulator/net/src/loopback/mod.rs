@@ -117,11 +117,8 @@ impl Net for LoopbackNet {
         self.kill(host, Death::Process);
         self.shared.faults.send_modify(|faults| faults.clear_host(host));
         self.shared.hosts.remove(host);
-        self.record_trace(format_args!(
-            "removed host {} and released address {}",
-            self.shared.hosts.name(host),
-            self.ip(host)
-        ));
+        let (name, ip) = (self.shared.hosts.name(host), self.ip(host));
+        self.record_trace(format_args!("removed host {name} and released address {ip}"));
     }
 
     fn ip(&self, host: HostId) -> IpAddr {

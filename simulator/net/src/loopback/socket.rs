@@ -53,18 +53,12 @@ impl SocketRegistry {
 
     /// Closes all sockets of `host`. Peers see a connection reset.
     pub(super) fn close_host_sockets(&self, host: HostId) {
-        self.open_sockets()
-            .iter()
-            .filter(|socket| socket.host() == host)
-            .for_each(|socket| socket.end());
+        self.open_sockets().iter().filter(|it| it.host() == host).for_each(|it| it.end());
     }
 
     /// Permanently stops reads on all existing connections to `peer`.
     pub(super) fn mute_peer(&self, peer: HostId) {
-        self.open_sockets()
-            .iter()
-            .filter(|socket| socket.peer() == Some(peer))
-            .for_each(|socket| socket.mute());
+        self.open_sockets().iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.mute());
     }
 
     /// Wakes all tasks that are blocked on a socket.
@@ -219,9 +213,9 @@ impl AsyncRead for LoopbackStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let hears = self.0.can_receive();
+        let can_receive = self.0.can_receive();
         self.0.poll(context, |stream, context| {
-            if hears { Pin::new(stream).poll_read(context, buffer) } else { Poll::Pending }
+            if can_receive { Pin::new(stream).poll_read(context, buffer) } else { Poll::Pending }
         })
     }
 }
@@ -232,12 +226,10 @@ impl AsyncWrite for LoopbackStream {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match self.write_to_lost_peer(buffer.len()) {
-            Some(result) => Poll::Ready(result),
-            None => {
-                self.0.poll(context, |stream, context| Pin::new(stream).poll_write(context, buffer))
-            }
+        if let Some(result) = self.write_to_lost_peer(buffer.len()) {
+            return Poll::Ready(result);
         }
+        self.0.poll(context, |stream, context| Pin::new(stream).poll_write(context, buffer))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

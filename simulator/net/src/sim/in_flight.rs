@@ -30,9 +30,7 @@ pub(super) struct InFlightTracker(HashMap<Connection, SendSequence, ahash::Rando
 impl InFlightTracker {
     /// Updates the sender's next sequence number from an outgoing packet.
     pub(super) fn on_send(&mut self, packet: &Packet) {
-        let Transport::Tcp(segment) = &packet.payload else {
-            return;
-        };
+        let Transport::Tcp(segment) = &packet.payload else { return };
         if segment.payload.is_empty() {
             return;
         }
@@ -44,9 +42,7 @@ impl InFlightTracker {
 
     /// Records a packet before delivery. Returns whether the receiving kernel may send something in response.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
-        let Transport::Tcp(segment) = &packet.payload else {
-            return true;
-        };
+        let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = sender_connection(packet, segment);
         let waited = segment.flags.ack
             && self.0.get_mut(&(local, peer)).is_some_and(|sent| {

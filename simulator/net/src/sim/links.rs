@@ -27,9 +27,7 @@ type Direction = (IpAddr, IpAddr);
 /// The range of one-way packet latency, sampled uniformly.
 #[derive(Clone, Copy, Debug)]
 pub struct Latency {
-    /// The minimum latency.
     pub min: Duration,
-    /// The maximum latency.
     pub max: Duration,
 }
 
@@ -43,10 +41,10 @@ impl Default for Latency {
 pub(super) struct Links {
     latency: Latency,
     random: SmallRng,
-    travelling: BTreeMap<(Instant, u64), Packet>,
+    in_flight: BTreeMap<(Instant, u64), Packet>,
     sent: u64,
     latest: BTreeMap<Direction, Instant>,
-    slower: BTreeMap<Direction, Duration>,
+    extra_latency: BTreeMap<Direction, Duration>,
     cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
@@ -59,10 +57,10 @@ impl Links {
         Self {
             latency,
             random,
-            travelling: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             sent: 0,
             latest: BTreeMap::new(),
-            slower: BTreeMap::new(),
+            extra_latency: BTreeMap::new(),
             cut: BTreeMap::new(),
             retransmission: RetransmitTimers::default(),
             silent: BTreeSet::new(),
@@ -76,8 +74,8 @@ impl Links {
         if self.silent.contains(&packet.src) || self.silent.contains(&packet.dst) {
             return;
         }
-        if let Some(parked) = self.cut.get_mut(&direction) {
-            parked.push((now, packet));
+        if let Some(held) = self.cut.get_mut(&direction) {
+            held.push((now, packet));
             return;
         }
         if let Some(at) = self.retransmission.stalled_until(&packet) {
@@ -86,8 +84,8 @@ impl Links {
         if is_instant(&packet) {
             return self.schedule_arrival(now, packet);
         }
-        let slower = self.slower.get(&direction).copied().unwrap_or_default();
-        let arrival = now + self.sample_latency() + slower;
+        let extra_latency = self.extra_latency.get(&direction).copied().unwrap_or_default();
+        let arrival = now + self.sample_latency() + extra_latency;
         let latest = self.latest.entry(direction).or_insert(arrival);
         *latest = arrival.max(*latest);
         let at = *latest;
@@ -95,7 +93,7 @@ impl Links {
     }
 
     fn schedule_arrival(&mut self, arrival: Instant, packet: Packet) {
-        self.travelling.insert((arrival, self.sent), packet);
+        self.in_flight.insert((arrival, self.sent), packet);
         self.sent += 1;
     }
 
@@ -113,7 +111,7 @@ impl Links {
     pub(super) fn pop_arrived(&mut self, now: Instant) -> Option<Packet> {
         self.retransmission.remove_expired(now);
         loop {
-            let next = self.travelling.first_entry()?;
+            let next = self.in_flight.first_entry()?;
             if next.key().0 > now {
                 return None;
             }
@@ -126,17 +124,17 @@ impl Links {
 
     /// Returns the arrival time of the next packet.
     pub(super) fn next_arrival(&self) -> Option<Instant> {
-        self.travelling.first_key_value().map(|((at, _), _)| *at)
+        self.in_flight.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// Holds packets from `from` to `to` until [`Links::heal`]. Packets already in flight are held too, which preserves
     /// their order.
     pub(super) fn partition(&mut self, from: IpAddr, to: IpAddr) {
-        let parked = self.cut.entry((from, to)).or_default();
+        let held = self.cut.entry((from, to)).or_default();
         let is_hit = |packet: &Packet| (packet.src, packet.dst) == (from, to);
-        let hit = self.travelling.iter().filter(|(_, packet)| is_hit(packet));
-        parked.extend(hit.map(|((arrival, _), packet)| (*arrival, packet.clone())));
-        self.travelling.retain(|_, packet| !is_hit(packet));
+        let hit = self.in_flight.iter().filter(|(_, packet)| is_hit(packet));
+        held.extend(hit.map(|((arrival, _), packet)| (*arrival, packet.clone())));
+        self.in_flight.retain(|_, packet| !is_hit(packet));
     }
 
     /// Ends a partition. Held packets are sent at TCP's next retransmission time.
@@ -152,9 +150,9 @@ impl Links {
     /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
     pub(super) fn set_extra_latency(&mut self, from: IpAddr, to: IpAddr, by: Duration) {
         if by.is_zero() {
-            self.slower.remove(&(from, to));
+            self.extra_latency.remove(&(from, to));
         } else {
-            self.slower.insert((from, to), by);
+            self.extra_latency.insert((from, to), by);
         }
     }
 
@@ -180,7 +178,7 @@ impl Links {
     /// Whether there is no partition, extra latency, lost node or pending retransmission.
     pub(super) fn is_fault_free(&self) -> bool {
         self.cut.is_empty()
-            && self.slower.is_empty()
+            && self.extra_latency.is_empty()
             && self.lost.is_empty()
             && self.retransmission.is_empty()
     }
@@ -189,13 +187,12 @@ impl Links {
     pub(super) fn release_address(&mut self, ip: IpAddr) {
         let concerns = |(from, to): &Direction| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));
-        self.slower.retain(|direction, _| !concerns(direction));
+        self.extra_latency.retain(|direction, _| !concerns(direction));
         self.retransmission.clear_host(ip);
         self.silent.insert(ip);
         self.lost.remove(&ip);
     }
 
-    /// Returns the number of packets sent so far.
     pub(super) fn packets_sent(&self) -> u64 {
         self.sent
     }
@@ -226,13 +223,11 @@ mod tests {
 
     /// Returns the numbers of the packets that arrive by `at`, in order.
     fn arrivals(links: &mut Links, at: Instant) -> Vec<u16> {
-        let arrived = std::iter::from_fn(|| links.pop_arrived(at));
-        arrived
-            .map(|packet| match packet.payload {
-                Transport::Udp(datagram) => datagram.src_port,
-                Transport::Tcp(_) => unreachable!("these tests send datagrams"),
-            })
-            .collect()
+        let number = |packet: Packet| match packet.payload {
+            Transport::Udp(datagram) => datagram.src_port,
+            Transport::Tcp(_) => unreachable!("these tests send datagrams"),
+        };
+        std::iter::from_fn(|| links.pop_arrived(at)).map(number).collect()
     }
 
     #[test]
@@ -286,11 +281,8 @@ mod tests {
         links.send(start, packet(B, A, 2));
         links.take_down(B);
         links.send(start, packet(B, A, 3));
-        assert_eq!(
-            arrivals(&mut links, start + Duration::from_secs(1)),
-            [2],
-            "a packet sent before the host went down still arrives"
-        );
+        let arrived = arrivals(&mut links, start + Duration::from_secs(1));
+        assert_eq!(arrived, [2], "a packet sent before the host went down still arrives");
     }
 
     #[test]

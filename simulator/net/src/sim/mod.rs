@@ -66,22 +66,20 @@ pub struct SimNet {
 
 struct Shared {
     hosts: Hosts,
-    scope: TaskTracker,
+    tracker: TaskTracker,
     /// `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
     switch: Mutex<Option<Switch>>,
     wake: PumpWaker,
     trace: Mutex<Option<Trace>>,
     bandwidth: AtomicU64,
-    rests: AtomicBool,
+    at_rest: AtomicBool,
     guard: Mutex<Option<ConnectionFilter>>,
 }
 
 /// The tasks that are still alive after their host was killed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeakedTasks {
-    /// The name of the host.
     pub host: String,
-    /// The number of leaked tasks.
     pub tasks: usize,
 }
 
@@ -97,12 +95,12 @@ impl SimNet {
     pub fn new(options: SimNetOptions) -> Self {
         let shared = Shared {
             hosts: Hosts::new(host_addresses(options)),
-            scope: TaskTracker::default(),
+            tracker: TaskTracker::default(),
             switch: Mutex::new(None),
             wake: PumpWaker::default(),
             trace: Mutex::new(None),
             bandwidth: AtomicU64::new(GIGABIT_BYTES_PER_SEC),
-            rests: AtomicBool::new(false),
+            at_rest: AtomicBool::new(false),
             guard: Mutex::default(),
         };
         Self { shared: Arc::new(shared), options }
@@ -111,8 +109,8 @@ impl SimNet {
     /// Adds runtime hooks that track which host each task belongs to. `also` runs before every poll.
     #[cfg(tokio_unstable)]
     pub fn add_task_hooks(&self, builder: &mut Builder, also: impl Fn() + Send + Sync + 'static) {
-        let scope = || self.shared.scope.clone();
-        let (spawned, enter, leave, ended) = (scope(), scope(), scope(), scope());
+        let tracker = || self.shared.tracker.clone();
+        let (spawned, enter, leave, ended) = (tracker(), tracker(), tracker(), tracker());
         builder
             .on_task_spawn(move |task| spawned.on_spawn(task.id()))
             .on_before_task_poll(move |task| {
@@ -142,7 +140,7 @@ impl SimNet {
     /// Returns the number of live tasks of `host`, across all its boots.
     #[must_use]
     pub fn live_tasks(&self, host: HostId) -> usize {
-        self.shared.scope.live_task_count(host)
+        self.shared.tracker.live_task_count(host)
     }
 
     /// Returns the tasks that outlived their host. Aborted tasks are included until the runtime next runs and drops
@@ -150,7 +148,7 @@ impl SimNet {
     #[must_use]
     pub fn leftovers(&self) -> Vec<LeakedTasks> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
-        for boot in self.shared.scope.live_task_boots() {
+        for boot in self.shared.tracker.live_task_boots() {
             if self.shared.hosts.current_boot(boot.host) != boot {
                 *count.entry(boot.host).or_default() += 1;
             }
@@ -168,7 +166,7 @@ impl SimNet {
     /// Returns the total number of task polls, which is the best measure of a simulation's cost.
     #[must_use]
     pub fn poll_count(&self) -> u64 {
-        self.shared.scope.poll_count()
+        self.shared.tracker.poll_count()
     }
 
     /// Returns the host's TCP connections as (local address, peer address).
@@ -180,9 +178,9 @@ impl SimNet {
     /// Whether packets pass in both directions between the hosts and `to` is not paused.
     #[must_use]
     pub fn is_reachable(&self, from: HostId, to: HostId) -> bool {
-        let (asking, asked) = (self.ip(from), self.ip(to));
+        let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         let passes = self.shared.with_switch(|switch| {
-            switch.links.can_reach(asking, asked) && switch.links.can_reach(asked, asking)
+            switch.links.can_reach(from_ip, to_ip) && switch.links.can_reach(to_ip, from_ip)
         });
         passes && !self.shared.hosts.is_frozen(to)
     }
@@ -191,10 +189,8 @@ impl SimNet {
     pub fn set_extra_latency(&self, from: HostId, to: HostId, by: Duration) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         self.shared.with_switch(|switch| switch.links.set_extra_latency(from_ip, to_ip, by));
-        self.shared.record_trace(format_args!(
-            "extra latency set to {by:?}: {}",
-            self.describe_link(from, to)
-        ));
+        let link = self.describe_link(from, to);
+        self.shared.record_trace(format_args!("extra latency set to {by:?}: {link}"));
     }
 
     /// Sets the bandwidth of each connection, which determines how long copying a large database takes. Also applies to
@@ -210,7 +206,7 @@ impl SimNet {
 
     /// Returns the host's kernel, and the boot to which the caller's new sockets belong.
     fn kernel_and_boot(&self, host: HostId) -> (KernelId, Boot) {
-        let boot = match self.shared.scope.current_boot() {
+        let boot = match self.shared.tracker.current_boot() {
             Some(boot) if boot.host == host => boot,
             _ => self.shared.hosts.current_boot(host),
         };
@@ -236,10 +232,8 @@ impl Net for SimNet {
         let ip = self.ip(host);
         self.shared.with_switch(|switch| switch.links.release_address(ip));
         self.shared.hosts.remove(host);
-        self.shared.record_trace(format_args!(
-            "removed host {} and released address {ip}",
-            self.shared.hosts.name(host)
-        ));
+        let name = self.shared.hosts.name(host);
+        self.shared.record_trace(format_args!("removed host {name} and released address {ip}"));
     }
 
     fn set_guard(&self, guard: ConnectionFilter) {
@@ -259,16 +253,12 @@ impl Net for SimNet {
         let (kernel, boot) = self.kernel_and_boot(from);
         // Use the host's own address for loopback connections, so that killing the host finds both ends.
         let ip = if to.ip().is_loopback() { self.ip(from) } else { to.ip() };
+        let to = SocketAddr::new(ip, to.port());
         let guard = self.shared.guard.lock().clone();
-        if guard.is_some_and(|admits| !admits(self.ip(from), SocketAddr::new(ip, to.port()))) {
+        if guard.is_some_and(|admits| !admits(self.ip(from), to)) {
             return Box::pin(std::future::pending());
         }
-        Box::pin(socket::dial(
-            Arc::clone(&self.shared),
-            kernel,
-            boot,
-            SocketAddr::new(ip, to.port()),
-        ))
+        Box::pin(socket::dial(Arc::clone(&self.shared), kernel, boot, to))
     }
 
     fn spawn(&self, host: HostId, task: BoxFuture<()>) {
@@ -279,7 +269,7 @@ impl Net for SimNet {
         self.shared.with_switch(|switch| switch.links.bring_up(ip));
         let boot = self.shared.hosts.current_boot(host);
         let root = self.shared.hosts.wrap_task(boot, task);
-        let handle = self.shared.scope.with_boot(boot, || tokio::spawn(root).abort_handle());
+        let handle = self.shared.tracker.with_boot(boot, || tokio::spawn(root).abort_handle());
         self.shared.hosts.register_task(host, handle);
     }
 
@@ -323,12 +313,12 @@ impl Net for SimNet {
         self.shared.bandwidth.load(Ordering::Relaxed)
     }
 
-    fn rest(&self, rests: bool) {
-        self.shared.rests.store(rests, Ordering::Relaxed);
+    fn rest(&self, at_rest: bool) {
+        self.shared.at_rest.store(at_rest, Ordering::Relaxed);
     }
 
     fn is_at_rest(&self) -> bool {
-        self.shared.rests.load(Ordering::Relaxed)
+        self.shared.at_rest.load(Ordering::Relaxed)
     }
 
     fn is_whole(&self) -> bool {
@@ -352,12 +342,8 @@ impl Shared {
     }
 
     fn with_switch<R>(&self, action: impl FnOnce(&mut Switch) -> R) -> R {
-        action(
-            self.switch
-                .lock()
-                .as_mut()
-                .expect("the network is used only between install and uninstall"),
-        )
+        let mut switch = self.switch.lock();
+        action(switch.as_mut().expect("the network is used only between install and uninstall"))
     }
 
     fn record_trace(&self, what: fmt::Arguments<'_>) {

@@ -33,9 +33,7 @@ impl RetransmitTimers {
         lost: Instant,
         packet: &Packet,
     ) -> Option<Instant> {
-        let Transport::Tcp(segment) = &packet.payload else {
-            return None;
-        };
+        let Transport::Tcp(segment) = &packet.payload else { return None };
         if is_pure_ack(segment) {
             return None;
         }

@@ -52,9 +52,7 @@ impl<S> KernelSocket<S> {
 
 impl<S> Drop for KernelSocket<S> {
     fn drop(&mut self) {
-        let Some(inner) = self.inner.take() else {
-            return;
-        };
+        let Some(inner) = self.inner.take() else { return };
         if self.shared.is_installed() {
             turmoil_net::set_current(self.kernel);
             drop(inner);

@@ -24,7 +24,7 @@ pub(super) struct Switch {
     guard: EnterGuard,
     kernels: BTreeMap<Ipv4Addr, KernelId>,
     pub(super) links: Links,
-    repairs: TcpWorkarounds,
+    workarounds: TcpWorkarounds,
     flow: InFlightTracker,
     outgoing: Vec<Packet>,
 }
@@ -50,7 +50,7 @@ impl Switch {
             guard: net.enter(),
             kernels,
             links,
-            repairs: TcpWorkarounds::default(),
+            workarounds: TcpWorkarounds::default(),
             flow: InFlightTracker::default(),
             outgoing: Vec::new(),
         }
@@ -62,23 +62,23 @@ impl Switch {
 
     /// Delivers the packets that are due by `now`. Returns whether any kernel may send something in response.
     pub(super) fn deliver_arrived(&mut self, now: Instant) -> bool {
-        let mut answers = false;
+        let mut may_respond = false;
         while let Some(packet) = self.links.pop_arrived(now) {
-            answers |= self.flow.on_arrival(&packet);
+            may_respond |= self.flow.on_arrival(&packet);
             self.deliver(now, packet);
         }
-        answers
+        may_respond
     }
 
     /// Collects the outgoing packets of all kernels and sends them.
     pub(super) fn forward_outgoing(&mut self, now: Instant) {
         self.guard.egress_all(&mut self.outgoing);
         for packet in self.outgoing.drain(..) {
-            self.repairs.on_send(&packet);
+            self.workarounds.on_send(&packet);
             self.flow.on_send(&packet);
             self.links.send(now, packet);
         }
-        self.repairs.on_flush();
+        self.workarounds.on_flush();
     }
 
     /// Delivers and forwards packets until no more are due at `now`.
@@ -93,10 +93,10 @@ impl Switch {
     }
 
     fn deliver(&mut self, now: Instant, packet: Packet) {
-        if self.repairs.is_early_reset(&packet) {
+        if self.workarounds.is_early_reset(&packet) {
             self.forward_outgoing(now);
         }
-        match self.repairs.on_arrival(&packet) {
+        match self.workarounds.on_arrival(&packet) {
             ArrivalAction::Deliver => {}
             ArrivalAction::CompleteFirst(acknowledgement) => self.guard.deliver(acknowledgement),
             ArrivalAction::ResetBoth((local, peer)) => {
@@ -109,9 +109,9 @@ impl Switch {
 
     /// Records that a process closed its end of `connection`.
     pub(super) fn on_socket_closed(&mut self, connection: Connection) {
-        if self.repairs.on_close(connection) {
+        if self.workarounds.on_close(connection) {
             let live = self.kernels.keys().flat_map(|ip| connections(*ip)).collect();
-            self.repairs.prune(&live);
+            self.workarounds.prune(&live);
             self.flow.prune(&live);
         }
     }
@@ -126,7 +126,7 @@ impl Switch {
         for entry in tcp_sockets(ip) {
             let Some(peer) = entry.peer else { continue };
             // Half-open connections are closed with the listener, which notifies their peers.
-            if self.repairs.is_half_open(&(entry.local, peer)) {
+            if self.workarounds.is_half_open(&(entry.local, peer)) {
                 continue;
             }
             self.guard.deliver(reset_packet(peer, entry.local));
@@ -136,7 +136,7 @@ impl Switch {
                 self.links.send(now, reset_packet(entry.local, peer));
             }
         }
-        self.repairs.clear_host(IpAddr::V4(ip));
+        self.workarounds.clear_host(IpAddr::V4(ip));
         self.flow.clear_host(IpAddr::V4(ip));
         // Let the kernel release the connections that were already closed.
         self.flush_packets(now);

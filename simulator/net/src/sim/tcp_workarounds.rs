@@ -29,7 +29,7 @@ pub(super) struct TcpWorkarounds {
     closed: BTreeSet<Connection>,
     prune_at: usize,
     /// Connections that received a SYN and have not answered it yet.
-    asked: BTreeSet<Connection>,
+    unanswered: BTreeSet<Connection>,
     /// Connections that sent a SYN-ACK, with the ACK number that completes the handshake.
     handshakes: BTreeMap<Connection, u32>,
 }
@@ -37,9 +37,7 @@ pub(super) struct TcpWorkarounds {
 impl TcpWorkarounds {
     /// Records the handshake if the outgoing packet is a SYN-ACK.
     pub(super) fn on_send(&mut self, packet: &Packet) {
-        let Transport::Tcp(segment) = &packet.payload else {
-            return;
-        };
+        let Transport::Tcp(segment) = &packet.payload else { return };
         if segment.flags.syn && segment.flags.ack {
             self.handshakes.insert(sender_connection(packet, segment), segment.seq.wrapping_add(1));
         }
@@ -47,29 +45,21 @@ impl TcpWorkarounds {
 
     /// Records an arriving packet and decides how to deliver it.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> ArrivalAction {
-        let Transport::Tcp(segment) = &packet.payload else {
-            return ArrivalAction::Deliver;
-        };
+        let Transport::Tcp(segment) = &packet.payload else { return ArrivalAction::Deliver };
         let (peer, local) = sender_connection(packet, segment);
         let connection = (local, peer);
         if segment.flags.syn {
             self.closed.remove(&connection);
             if !segment.flags.ack {
-                self.asked.insert(connection);
+                self.unanswered.insert(connection);
             }
             return ArrivalAction::Deliver;
         }
-        let half_done = self.handshakes.remove(&connection);
+        let handshake = self.handshakes.remove(&connection);
         if segment.flags.rst {
-            return match half_done {
-                Some(ack) => ArrivalAction::CompleteFirst(empty_tcp_packet(
-                    peer,
-                    local,
-                    ack,
-                    TcpFlags { ack: true, ..TcpFlags::default() },
-                )),
-                None => ArrivalAction::Deliver,
-            };
+            let Some(ack) = handshake else { return ArrivalAction::Deliver };
+            let flags = TcpFlags { ack: true, ..TcpFlags::default() };
+            return ArrivalAction::CompleteFirst(empty_tcp_packet(peer, local, ack, flags));
         }
         if !segment.payload.is_empty() && self.closed.remove(&connection) {
             return ArrivalAction::ResetBoth(connection);
@@ -80,16 +70,14 @@ impl TcpWorkarounds {
     /// Whether the packet is a RST for an unanswered SYN. The SYN-ACK must be sent first, so that
     /// [`TcpWorkarounds::on_arrival`] knows how to complete the handshake.
     pub(super) fn is_early_reset(&self, packet: &Packet) -> bool {
-        let Transport::Tcp(segment) = &packet.payload else {
-            return false;
-        };
+        let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = sender_connection(packet, segment);
-        segment.flags.rst && self.asked.contains(&(local, peer))
+        segment.flags.rst && self.unanswered.contains(&(local, peer))
     }
 
     /// Records that all kernels have flushed their output, so every SYN has been answered.
     pub(super) fn on_flush(&mut self) {
-        self.asked.clear();
+        self.unanswered.clear();
     }
 
     /// Records that a process closed its socket. Returns whether [`TcpWorkarounds::prune`] is due.
@@ -117,7 +105,6 @@ impl TcpWorkarounds {
     }
 }
 
-/// Builds a RST packet.
 pub(super) fn reset_packet(from: SocketAddr, to: SocketAddr) -> Packet {
     empty_tcp_packet(from, to, 0, TcpFlags { rst: true, ..TcpFlags::default() })
 }
@@ -165,56 +152,52 @@ mod tests {
 
     #[test]
     fn data_for_a_closed_socket_resets_both_ends_once() {
-        let ((local, peer), mut repairs) = (test_connection(), TcpWorkarounds::default());
-        repairs.on_close((local, peer));
-        assert_eq!(
-            repairs.on_arrival(&data_packet(peer, local)),
-            ArrivalAction::ResetBoth((local, peer))
-        );
-        assert_eq!(repairs.on_arrival(&data_packet(peer, local)), ArrivalAction::Deliver);
+        let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
+        workarounds.on_close((local, peer));
+        let action = workarounds.on_arrival(&data_packet(peer, local));
+        assert_eq!(action, ArrivalAction::ResetBoth((local, peer)));
+        assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), ArrivalAction::Deliver);
     }
 
     #[test]
     fn a_new_connection_between_the_same_ports_is_not_taken_for_the_closed_one() {
-        let ((local, peer), mut repairs) = (test_connection(), TcpWorkarounds::default());
-        repairs.on_close((local, peer));
-        repairs.on_arrival(&syn_packet(peer, local, false));
-        assert_eq!(repairs.on_arrival(&data_packet(peer, local)), ArrivalAction::Deliver);
+        let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
+        workarounds.on_close((local, peer));
+        workarounds.on_arrival(&syn_packet(peer, local, false));
+        assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), ArrivalAction::Deliver);
     }
 
     #[test]
     fn a_reset_in_the_middle_of_a_handshake_completes_it_first() {
-        let ((local, peer), mut repairs) = (test_connection(), TcpWorkarounds::default());
-        repairs.on_send(&syn_packet(local, peer, true));
-        assert!(repairs.is_half_open(&(local, peer)));
-        assert!(matches!(
-            repairs.on_arrival(&reset_packet(peer, local)),
-            ArrivalAction::CompleteFirst(_)
-        ));
-        assert_eq!(repairs.on_arrival(&reset_packet(peer, local)), ArrivalAction::Deliver);
+        let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
+        workarounds.on_send(&syn_packet(local, peer, true));
+        assert!(workarounds.is_half_open(&(local, peer)));
+        let action = workarounds.on_arrival(&reset_packet(peer, local));
+        assert!(matches!(action, ArrivalAction::CompleteFirst(_)));
+        assert_eq!(workarounds.on_arrival(&reset_packet(peer, local)), ArrivalAction::Deliver);
     }
 
     #[test]
     fn a_reset_that_comes_with_its_syn_waits_for_the_answer() {
-        let ((local, peer), mut repairs) = (test_connection(), TcpWorkarounds::default());
+        let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         let reset = reset_packet(peer, local);
-        assert!(!repairs.is_early_reset(&reset));
-        repairs.on_arrival(&syn_packet(peer, local, false));
-        assert!(repairs.is_early_reset(&reset));
-        repairs.on_send(&syn_packet(local, peer, true));
-        repairs.on_flush();
-        assert!(!repairs.is_early_reset(&reset));
-        assert!(matches!(repairs.on_arrival(&reset), ArrivalAction::CompleteFirst(_)));
+        assert!(!workarounds.is_early_reset(&reset));
+        workarounds.on_arrival(&syn_packet(peer, local, false));
+        assert!(workarounds.is_early_reset(&reset));
+        workarounds.on_send(&syn_packet(local, peer, true));
+        workarounds.on_flush();
+        assert!(!workarounds.is_early_reset(&reset));
+        assert!(matches!(workarounds.on_arrival(&reset), ArrivalAction::CompleteFirst(_)));
     }
 
     #[test]
     fn stale_connections_are_pruned() {
-        let ((local, _), mut repairs) = (test_connection(), TcpWorkarounds::default());
+        let ((local, _), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         for port in 1..2_000 {
-            if repairs.on_close((local, SocketAddr::new(local.ip(), port))) {
-                repairs.prune(&BTreeSet::new());
+            if workarounds.on_close((local, SocketAddr::new(local.ip(), port))) {
+                workarounds.prune(&BTreeSet::new());
             }
         }
-        assert!(repairs.closed.len() < 600, "{}", repairs.closed.len());
+        assert!(workarounds.closed.len() < 600, "{}", workarounds.closed.len());
     }
 }
