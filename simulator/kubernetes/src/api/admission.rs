@@ -11,7 +11,7 @@ pub(super) mod usage;
 
 use serde_json::Value;
 
-use super::{ApiError, ApiServer, Resource, storage::write::WriteContext};
+use super::{ApiResult, ApiServer, Resource, storage::write::WriteContext};
 pub(crate) use usage::namespace_usage;
 
 impl ApiServer {
@@ -22,7 +22,7 @@ impl ApiServer {
         r: &Resource,
         object: &Value,
         live: Option<&Value>,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         if !r.namespaced {
             return Ok(());
         }

@@ -13,8 +13,8 @@ use serde_json::Value;
 
 pub(super) use self::conditions::{initial_status, stored_versions};
 use super::{
-    ApiError, ApiServer, Resource, StatusCause, condition, jsonpath, kinds::CRD_CLEANUP_FINALIZER,
-    metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
+    ApiError, ApiResult, ApiServer, Resource, StatusCause, condition, jsonpath,
+    kinds::CRD_CLEANUP_FINALIZER, metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
 };
 use crate::object::Meta;
 
@@ -32,12 +32,10 @@ pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
 impl ApiServer {
     /// Serves a newly stored CRD's kind if its names are accepted, and queues the CRD for reconciliation.
     pub(super) fn register_crd(&mut self, now: Timestamp, definition: &Arc<Value>) {
-        if condition::is_true(definition, "NamesAccepted")
-            || condition::is_true(definition, "Established")
-        {
+        if ["NamesAccepted", "Established"].iter().any(|kind| definition.condition_is_true(kind)) {
             self.registry.register_crd(definition);
         }
-        self.agenda.enqueue(now, definition.name());
+        self.crd_queue.enqueue(now, definition.name());
     }
 
     /// Returns the time until which a create request is delayed, if its CRD was only just established.
@@ -54,11 +52,7 @@ impl ApiServer {
     }
 
     /// Rejects creating an object whose CRD is terminating.
-    pub(super) fn check_crd_not_terminating(
-        &self,
-        r: &Resource,
-        name: &str,
-    ) -> Result<(), ApiError> {
+    pub(super) fn check_crd_not_terminating(&self, r: &Resource, name: &str) -> ApiResult<()> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
         if definition.is_some_and(|definition| condition::is_true(definition, "Terminating")) {
             let why = "create not allowed while custom resource definition is terminating";

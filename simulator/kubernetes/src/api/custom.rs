@@ -56,15 +56,12 @@ pub(crate) struct ScalePaths {
 
 impl CustomKind {
     /// Parses a CRD. Set `changed` if it replaces an earlier CRD for the same kind.
-    pub(crate) fn from_definition(
-        definition: &Arc<Value>,
-        changed: bool,
-    ) -> Result<Self, SchemaError> {
-        let versions = definition["spec"]["versions"].as_array().into_iter().flatten();
+    pub(crate) fn from_crd(crd: &Arc<Value>, changed: bool) -> Result<Self, SchemaError> {
+        let versions = crd["spec"]["versions"].as_array().into_iter().flatten();
         let served = versions.filter(|version| version["served"] == true);
         let versions: Result<Vec<_>, _> =
-            served.map(|version| CustomVersion::from_definition(definition, version)).collect();
-        Ok(Self { versions: versions?, changed, definition: Arc::clone(definition) })
+            served.map(|version| CustomVersion::from_crd(crd, version)).collect();
+        Ok(Self { versions: versions?, changed, definition: Arc::clone(crd) })
     }
 
     /// Whether `definition` has the same spec and accepted names as the CRD currently served.
@@ -76,14 +73,15 @@ impl CustomKind {
 
     /// Returns a stored object pruned and defaulted according to the current CRD schema.
     pub(crate) fn prune_and_default(&self, r: &Resource, stored: Arc<Value>) -> Arc<Value> {
-        let versions = self.versions.iter();
-        let Some(version) = versions.into_iter().find(|it| it.resource.version == r.version) else {
-            return stored;
-        };
+        let Some(version) = self.version(r) else { return stored };
         let mut shaped = (*stored).clone();
         version.schema.prune(&mut shaped);
         version.schema.apply_defaults(&mut shaped);
         if shaped == *stored { stored } else { Arc::new(shaped) }
+    }
+
+    pub(crate) fn version(&self, r: &Resource) -> Option<&CustomVersion> {
+        self.versions.iter().find(|version| version.resource.version == r.version)
     }
 
     pub(crate) fn storage_version(&self) -> Option<&CustomVersion> {
@@ -92,30 +90,22 @@ impl CustomKind {
 }
 
 impl CustomVersion {
-    fn from_definition(definition: &Value, version: &Value) -> Result<Self, SchemaError> {
+    fn from_crd(definition: &Value, version: &Value) -> Result<Self, SchemaError> {
         let subresources = &version["subresources"];
         let scale = subresources.get("scale").filter(|scale| scale.is_object());
-        let columns = version["additionalPrinterColumns"].as_array();
-        let selectable = version["selectableFields"].as_array();
+        let columns = version["additionalPrinterColumns"].as_array().into_iter().flatten();
+        let selectable = version["selectableFields"].as_array().into_iter().flatten();
         let schema = &version["schema"]["openAPIV3Schema"];
         Ok(Self {
             resource: Arc::new(resource_from_crd(definition, version)),
             is_storage: version["storage"] == true,
-            openapi: version["schema"]["openAPIV3Schema"].clone(),
+            openapi: schema.clone(),
             schema: StructuralSchema::from_crd(schema)?,
-            shape: TypeSchema::from_crd(&version["schema"]["openAPIV3Schema"])
+            shape: TypeSchema::from_crd(schema)
                 .with_status_subresource(subresources.get("status").is_some_and(Value::is_object)),
-            columns: columns
-                .into_iter()
-                .flatten()
-                .filter_map(PrinterColumn::from_definition)
-                .collect(),
-            scale: scale.map(ScalePaths::from_definition),
-            selectable: selectable
-                .into_iter()
-                .flatten()
-                .map(|field| string_or_empty(&field["jsonPath"]).trim_start_matches('.').to_owned())
-                .collect(),
+            columns: columns.filter_map(PrinterColumn::from_crd).collect(),
+            scale: scale.map(ScalePaths::from_crd),
+            selectable: selectable.map(|field| dotted_path(&field["jsonPath"])).collect(),
             deprecation: (version["deprecated"] == true)
                 .then(|| deprecation_warning(definition, version)),
         })
@@ -141,7 +131,7 @@ fn deprecation_warning(definition: &Value, version: &Value) -> String {
 }
 
 impl PrinterColumn {
-    fn from_definition(column: &Value) -> Option<Self> {
+    fn from_crd(column: &Value) -> Option<Self> {
         Some(Self {
             name: string_or_empty(&column["name"]),
             kind: string_or_empty(&column["type"]),
@@ -160,8 +150,8 @@ impl PrinterColumn {
 }
 
 impl ScalePaths {
-    fn from_definition(scale: &Value) -> Self {
-        let path = |name: &str| string_or_empty(&scale[name]).trim_start_matches('.').to_owned();
+    fn from_crd(scale: &Value) -> Self {
+        let path = |name: &str| dotted_path(&scale[name]);
         Self {
             spec: path("specReplicasPath"),
             status: path("statusReplicasPath"),
@@ -196,6 +186,11 @@ fn resource_from_crd(definition: &Value, version: &Value) -> Resource {
         returns_deleted: false,
         rules: &Kind::DEFAULTS,
     }
+}
+
+/// Returns a JSONPath without its leading dot.
+fn dotted_path(path: &Value) -> String {
+    path.as_str().unwrap_or_default().trim_start_matches('.').to_owned()
 }
 
 fn string_or_empty(value: &Value) -> String {

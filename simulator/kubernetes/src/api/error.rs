@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::resource::Resource;
 
@@ -14,12 +14,13 @@ pub struct ApiError {
     pub code: u16,
     /// Machine-readable reason, for example `NotFound`; empty when the real server gives none.
     pub reason: &'static str,
-    /// Human-readable description of the error.
     pub message: String,
     details: Option<Box<Value>>,
     /// Warnings to send to the client along with the error.
     pub(super) warnings: Vec<String>,
 }
+
+pub(crate) type ApiResult<T> = Result<T, ApiError>;
 
 /// A validation error for one field, like Kubernetes' `StatusCause`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,17 +34,19 @@ pub struct StatusCause {
 }
 
 impl StatusCause {
-    /// Creates a cause for a required field that is missing.
     pub fn required(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueRequired", field, with_detail("Required value", detail))
     }
 
-    /// Creates a cause for a field with an invalid value.
     pub fn invalid(field: impl Into<String>, value: impl Display, detail: impl Display) -> Self {
         Self::new("FieldValueInvalid", field, format!("Invalid value: {value}: {detail}"))
     }
 
-    /// Creates a cause for a value that is not among the supported ones.
+    /// Like [`Self::invalid`], for a string value, which is quoted.
+    pub(super) fn invalid_text(field: impl Into<String>, text: &str, detail: impl Display) -> Self {
+        Self::invalid(field, format_args!("{text:?}"), detail)
+    }
+
     pub fn unsupported(field: impl Into<String>, value: &str, supported: &[&str]) -> Self {
         let known: Vec<String> = supported.iter().map(|value| format!("{value:?}")).collect();
         let message =
@@ -56,15 +59,18 @@ impl StatusCause {
         Self::new("FieldValueForbidden", field, with_detail("Forbidden", detail))
     }
 
-    /// Creates a cause for a duplicate value.
     pub fn duplicate(field: impl Into<String>, value: impl Display) -> Self {
         Self::new("FieldValueDuplicate", field, format!("Duplicate value: {value}"))
     }
 
-    /// Creates a cause with an arbitrary reason and message.
     pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason, field: field.into(), message: message.into() }
     }
+}
+
+/// Joins error messages like apimachinery's `Aggregate`: several are put in brackets.
+pub(super) fn aggregate(messages: &[String]) -> String {
+    if let [one] = messages { one.clone() } else { format!("[{}]", messages.join(", ")) }
 }
 
 fn causes_to_json(causes: &[StatusCause]) -> Vec<Value> {
@@ -92,7 +98,6 @@ impl ApiError {
             .with_details(json!({}))
     }
 
-    /// Creates a 409 `AlreadyExists` error.
     #[must_use]
     pub fn already_exists(resource: &Resource, name: &str) -> Self {
         Self::new(409, "AlreadyExists", format!("{resource} \"{name}\" already exists"))
@@ -113,7 +118,6 @@ impl ApiError {
         Self::conflict(resource, name, why)
     }
 
-    /// Creates a 403 `Forbidden` error.
     #[must_use]
     pub fn forbidden(resource: &Resource, name: &str, why: impl Display) -> Self {
         Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {why}"))
@@ -130,28 +134,23 @@ impl ApiError {
                 texts.push(text);
             }
         }
-        let all = if texts.len() == 1 { texts.concat() } else { format!("[{}]", texts.join(", ")) };
-        let message = format!("{} \"{name}\" is invalid: {all}", resource.qualified_kind());
-        let causes = causes_to_json(causes);
-        let mut details = Map::new();
+        let (kind, all) = (resource.qualified_kind(), aggregate(&texts));
+        let mut details = json!({"kind": resource.kind, "causes": causes_to_json(causes)});
         if !name.is_empty() {
-            details.insert("name".into(), name.into());
+            details["name"] = name.into();
         }
         if !resource.group.is_empty() {
-            details.insert("group".into(), resource.group.as_ref().into());
+            details["group"] = resource.group.as_ref().into();
         }
-        details.insert("kind".into(), resource.kind.as_ref().into());
-        details.insert("causes".into(), causes.into());
-        Self::new(422, "Invalid", message).with_details(details.into())
+        Self::new(422, "Invalid", format!("{kind} \"{name}\" is invalid: {all}"))
+            .with_details(details)
     }
 
-    /// Creates a 400 `BadRequest` error.
     #[must_use]
     pub fn bad_request(message: impl Into<String>) -> Self {
         Self::new(400, "BadRequest", message)
     }
 
-    /// Attaches warnings to this error.
     pub(super) fn with_warnings(self, warnings: Vec<String>) -> Self {
         Self { warnings, ..self }
     }
@@ -184,8 +183,7 @@ impl ApiError {
     pub fn invalid_options(kind: &str, causes: &[StatusCause]) -> Self {
         let texts: Vec<String> =
             causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
-        let all = if texts.len() == 1 { texts.concat() } else { format!("[{}]", texts.join(", ")) };
-        let message = format!("{kind}.meta.k8s.io \"\" is invalid: {all}");
+        let message = format!("{kind}.meta.k8s.io \"\" is invalid: {}", aggregate(&texts));
         let details =
             json!({"group": "meta.k8s.io", "kind": kind, "causes": causes_to_json(causes)});
         Self::new(422, "Invalid", message).with_details(details)
@@ -194,7 +192,7 @@ impl ApiError {
     /// Creates a 422 error for a patch whose result is not a valid object of its kind.
     #[must_use]
     pub fn invalid_patch(shown: &str, why: &str) -> Self {
-        let cause = StatusCause::invalid("patch", format!("{shown:?}"), why);
+        let cause = StatusCause::invalid_text("patch", shown, why);
         let message = format!(" \"\" is invalid: patch: {}", cause.message);
         Self::new(422, "Invalid", message).with_details(json!({"causes": causes_to_json(&[cause])}))
     }
@@ -211,13 +209,11 @@ impl ApiError {
         Self::new(501, "InternalError", format!("not modelled: {what}"))
     }
 
-    /// Creates an error from an HTTP status code, a reason and a message.
     #[must_use]
     pub fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
         Self { code, reason, message: message.into(), details: None, warnings: Vec::new() }
     }
 
-    /// Adds the `details` of the `Status`.
     #[must_use]
     pub fn with_details(mut self, details: Value) -> Self {
         self.details = Some(Box::new(details));
@@ -225,16 +221,13 @@ impl ApiError {
     }
 
     fn with_object_details(self, resource: &Resource, name: &str) -> Self {
-        let mut details = Map::new();
-        details.insert("name".into(), name.into());
+        let mut details = json!({"name": name, "kind": resource.plural});
         if !resource.group.is_empty() {
-            details.insert("group".into(), resource.group.as_ref().into());
+            details["group"] = resource.group.as_ref().into();
         }
-        details.insert("kind".into(), resource.plural.as_ref().into());
-        self.with_details(details.into())
+        self.with_details(details)
     }
 
-    /// Returns the `details` of the `Status` object, if any.
     #[must_use]
     pub fn details(&self) -> Option<&Value> {
         self.details.as_deref()
@@ -250,13 +243,11 @@ impl ApiError {
         self.code == 404 && self.reason.is_empty()
     }
 
-    /// Whether the reason is `NotFound`.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         self.reason == "NotFound"
     }
 
-    /// Whether the reason is `Conflict`.
     #[must_use]
     pub fn is_conflict(&self) -> bool {
         self.reason == "Conflict"

@@ -13,7 +13,6 @@ enum PathSegment {
     Where { path: Vec<String>, equal: bool, value: String },
 }
 
-/// A parsed JSONPath expression.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct JsonPath(Vec<PathSegment>);
 
@@ -68,18 +67,19 @@ impl PathSegment {
                 Value::Object(fields) => fields.values().collect(),
                 _ => items().collect(),
             },
-            Self::Where { path, equal, value: wanted } => items()
+            Self::Where { path, equal, value: expected } => items()
                 .filter(|item| {
                     let found = path.iter().try_fold(*item, |item, name| item.get(name));
-                    let text = found.map(|found| match found {
-                        Value::String(text) => text.clone(),
-                        other => other.to_string(),
-                    });
-                    text.is_some_and(|text| (text == *wanted) == *equal)
+                    found.is_some_and(|found| (plain_text(found) == *expected) == *equal)
                 })
                 .collect(),
         }
     }
+}
+
+/// Returns a string without quotes, and any other value as JSON.
+pub(crate) fn plain_text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Returns the index at which a field name ends: the next unescaped `.` or `[`.
@@ -131,9 +131,8 @@ fn unquote(text: &str) -> Option<&str> {
 
 /// Returns the value at a dotted path of field names.
 pub(crate) fn get_field<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
-    path.split('.')
-        .filter(|name| !name.is_empty())
-        .try_fold(object, |object, name| object.get(name))
+    let mut names = path.split('.').filter(|name| !name.is_empty());
+    names.try_fold(object, |object, name| object.get(name))
 }
 
 /// Sets the value at a dotted path, creating missing parent objects.

@@ -64,10 +64,8 @@ pub(crate) struct Amount {
 
 impl Amount {
     pub(super) fn parse(text: &str) -> Option<Self> {
-        Some(Self {
-            nanos: parse_nanos(text)?,
-            binary: BINARY_SUFFIXES.contains(&unit_suffix(text)),
-        })
+        let binary = BINARY_SUFFIXES.contains(&unit_suffix(text));
+        Some(Self { nanos: parse_nanos(text)?, binary })
     }
 
     pub(super) fn from_count(number: usize) -> Self {
@@ -147,18 +145,9 @@ fn suffix_scale(suffix: &str) -> Option<(i128, i128)> {
     if let Some(power) = BINARY_SUFFIXES.iter().position(|known| *known == suffix) {
         return Some((1 << (10 * (power + 1)), 1));
     }
-    let exponent = match suffix {
-        "" => 0,
-        "n" => -9,
-        "u" => -6,
-        "m" => -3,
-        "k" => 3,
-        "M" => 6,
-        "G" => 9,
-        "T" => 12,
-        "P" => 15,
-        "E" => 18,
-        _ => suffix.strip_prefix(['e', 'E'])?.parse().ok()?,
+    let exponent = match DECIMAL_SUFFIXES.iter().find(|(known, _)| *known == suffix) {
+        Some((_, exponent)) => *exponent,
+        None => suffix.strip_prefix(['e', 'E'])?.parse().ok()?,
     };
     let power = |exponent: i32| 10_i128.checked_pow(exponent.unsigned_abs());
     if exponent < 0 { Some((1, power(exponent)?)) } else { Some((power(exponent)?, 1)) }

@@ -29,11 +29,8 @@ fn built_ins() -> &'static [Arc<Resource>] {
 }
 
 impl Registry {
-    /// Returns the resource with this group, version and plural name.
     pub(super) fn find(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
-        self.all().find(|known| {
-            known.plural == plural && known.group == group && known.version == version
-        })
+        self.all().find(|r| r.plural == plural && r.group == group && r.version == version)
     }
 
     /// Every resource in every version: built-in ones first, then custom ones by name.
@@ -60,8 +57,7 @@ impl Registry {
 
     /// Returns the CRD version that defines `r`, or `None` for a built-in resource.
     pub(super) fn custom_version(&self, r: &Resource) -> Option<&CustomVersion> {
-        let kind = self.custom.get(r.id.as_ref())?;
-        kind.versions.iter().find(|version| version.resource.version == r.version)
+        self.custom.get(r.id.as_ref())?.version(r)
     }
 
     /// Returns the custom kind that the CRD `name` defines.
@@ -76,7 +72,7 @@ impl Registry {
         if before.is_some_and(|kind| kind.matches_crd(definition)) {
             return;
         }
-        let kind = CustomKind::from_definition(definition, before.is_some())
+        let kind = CustomKind::from_crd(definition, before.is_some())
             .expect("a CRD's schemas are validated before it is stored");
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
@@ -84,10 +80,8 @@ impl Registry {
     /// Whether `r` is still the registered version of its custom resource. False once its CRD has changed or been
     /// deleted.
     pub(super) fn is_current(&self, r: &Arc<Resource>) -> bool {
-        self.custom.get(r.id.as_ref()).is_some_and(|kind| {
-            let known = kind.versions.iter();
-            known.into_iter().any(|it| Arc::ptr_eq(&it.resource, r))
-        })
+        let kind = self.custom.get(r.id.as_ref());
+        kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, r)))
     }
 
     /// Converts a stored object to the version and current schema of `r`.

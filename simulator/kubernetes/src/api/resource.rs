@@ -23,13 +23,11 @@ pub struct Resource {
     pub plural: StaticStr,
     /// Singular name, as accepted by kubectl.
     pub singular: StaticStr,
-    /// Kind of the objects.
     pub kind: StaticStr,
     /// Short names for kubectl, such as `sts`.
     pub short_names: Cow<'static, [StaticStr]>,
     /// The kubectl categories that include this resource, for example `all`.
     pub categories: Cow<'static, [StaticStr]>,
-    /// Whether its objects live in namespaces.
     pub namespaced: bool,
     /// Whether `status` is a subresource that is written separately.
     pub status: bool,
@@ -70,11 +68,8 @@ impl Resource {
     /// `group/version`, or the version alone in the core group.
     #[must_use]
     pub fn api_version(&self) -> String {
-        if self.group.is_empty() {
-            self.version.to_string()
-        } else {
-            format!("{}/{}", self.group, self.version)
-        }
+        let Self { group, version, .. } = self;
+        if group.is_empty() { version.to_string() } else { format!("{group}/{version}") }
     }
 
     /// `plural.group`, as error messages name a resource.
@@ -92,11 +87,8 @@ impl Resource {
     /// Returns the URL prefix of the group and version, such as `/apis/apps/v1`.
     #[must_use]
     pub fn api_path(&self) -> String {
-        if self.group.is_empty() {
-            format!("/api/{}", self.version)
-        } else {
-            format!("/apis/{}/{}", self.group, self.version)
-        }
+        let root = if self.group.is_empty() { "api" } else { "apis" };
+        format!("/{root}/{}", self.api_version())
     }
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::{
-    ApiError, Resource,
+    ApiError, ApiResult, Resource,
     admission::{add_ons::AdmissionAddOns, outage::Outage},
     crds::queue::CrdQueue,
     kinds::system_classes,
@@ -22,11 +22,8 @@ use super::{
 /// Identifies the container whose log is requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogRequest {
-    /// Namespace of the pod.
     pub namespace: String,
-    /// Name of the pod.
     pub pod: String,
-    /// Name of the container.
     pub container: String,
     /// Whether to return the log of the previous container instance, as `kubectl logs --previous` does.
     pub previous: bool,
@@ -41,8 +38,8 @@ pub struct ApiServer {
     pub(super) registry: Registry,
     pub(super) rng: SmallRng,
     pub(super) logs: Option<LogSource>,
-    pub(super) agenda: CrdQueue,
-    pub(super) installed: AdmissionAddOns,
+    pub(super) crd_queue: CrdQueue,
+    pub(super) add_ons: AdmissionAddOns,
     pub(super) outages: Vec<Outage>,
     calls: BTreeMap<(String, String), u64>,
 }
@@ -62,8 +59,8 @@ impl ApiServer {
             registry: Registry::default(),
             rng: SmallRng::seed_from_u64(seed),
             logs: None,
-            agenda: CrdQueue::default(),
-            installed: AdmissionAddOns::default(),
+            crd_queue: CrdQueue::default(),
+            add_ons: AdmissionAddOns::default(),
             outages: Vec::new(),
             calls: BTreeMap::new(),
         };
@@ -97,8 +94,8 @@ impl ApiServer {
             registry: self.registry.clone(),
             rng: self.rng.clone(),
             logs: None,
-            agenda: CrdQueue::default(),
-            installed: self.installed,
+            crd_queue: CrdQueue::default(),
+            add_ons: self.add_ons,
             outages: Vec::new(),
             calls: BTreeMap::new(),
         }
@@ -111,21 +108,27 @@ impl ApiServer {
         self.store.churn_counts()
     }
 
-    /// Returns the object with this namespace and name, if it exists.
     #[must_use]
     pub fn get(&self, r: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
-        self.store
-            .get(&r.id, namespace, name)
-            .map(|stored| self.registry.to_served_version(r, stored))
+        let stored = self.store.get(&r.id, namespace, name)?;
+        Some(self.registry.to_served_version(r, stored))
+    }
+
+    /// Returns an object in its storage version, or a `NotFound` error.
+    pub(super) fn stored(
+        &self,
+        r: &Resource,
+        namespace: &str,
+        name: &str,
+    ) -> ApiResult<&Arc<Value>> {
+        self.store.get(&r.id, namespace, name).ok_or_else(|| ApiError::not_found(r, name))
     }
 
     /// The objects of one namespace or of all, ordered by namespace and name.
     #[must_use]
     pub fn list(&self, r: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
-        self.store
-            .list(&r.id, namespace)
-            .map(|stored| self.registry.to_served_version(r, stored))
-            .collect()
+        let objects = self.store.list(&r.id, namespace);
+        objects.map(|stored| self.registry.to_served_version(r, stored)).collect()
     }
 
     /// Returns one resource per stored collection: built-in ones first, then custom ones.

@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    api::{ApiError, ApiServer, Resource, resource::PODS},
+    api::{ApiError, ApiResult, ApiServer, Resource, resource::PODS},
     object::Meta,
 };
 
@@ -29,15 +29,14 @@ pub struct AdmissionAddOns {
 }
 
 impl ApiServer {
-    /// Sets the admission add-ons that apply to subsequent requests.
-    pub fn set_admission_add_ons(&mut self, installed: AdmissionAddOns) {
-        self.installed = installed;
+    pub fn set_admission_add_ons(&mut self, add_ons: AdmissionAddOns) {
+        self.add_ons = add_ons;
     }
 
     /// Injects the service mesh sidecar into a new pod. It becomes the first container, as in Linkerd, and in Istio
     /// when applications wait for the proxy.
     pub(crate) fn inject_sidecar(&self, pod: &mut Value) {
-        if !self.installed.mesh || opts_out_of_injection(pod) {
+        if !self.add_ons.mesh || opts_out_of_injection(pod) {
             return;
         }
         let proxy = json!({
@@ -51,24 +50,22 @@ impl ApiServer {
     }
 
     /// Enforces the policy against ownerless pods, with the status code and message of a ValidatingAdmissionPolicy.
-    pub(super) fn check_policies(&self, r: &Resource, object: &Value) -> Result<(), ApiError> {
-        let owners = object["metadata"]["ownerReferences"].as_array();
-        let has_owner = owners.is_some_and(|owners| !owners.is_empty());
-        if !self.installed.owned_pods_only || r.id != PODS.id || has_owner {
+    pub(super) fn check_policies(&self, r: &Resource, object: &Value) -> ApiResult<()> {
+        let has_owner = !object.items("/metadata/ownerReferences").is_empty();
+        if !self.add_ons.owned_pods_only || r.id != PODS.id || has_owner {
             return Ok(());
         }
         let why = "ValidatingAdmissionPolicy 'prevent-bare-pods' with binding 'prevent-bare-pods' denied request: \
-                   Bare Pods are not allowed. They must be managed by Pod controllers."
-            .to_owned();
-        let mut refusal = ApiError::forbidden(r, object.name(), why);
-        (refusal.code, refusal.reason) = (422, "Invalid");
-        Err(refusal)
+                   Bare Pods are not allowed. They must be managed by Pod controllers.";
+        let mut error = ApiError::forbidden(r, object.name(), why);
+        (error.code, error.reason) = (422, "Invalid");
+        Err(error)
     }
 }
 
 fn opts_out_of_injection(pod: &Value) -> bool {
-    let said = ["labels", "annotations"].map(|part| &pod["metadata"][part][SIDECAR_INJECT_KEY]);
-    said.iter().any(|said| **said == "false")
+    let values = ["labels", "annotations"].map(|part| &pod["metadata"][part][SIDECAR_INJECT_KEY]);
+    values.iter().any(|value| **value == "false")
 }
 
 #[cfg(test)]
@@ -77,9 +74,9 @@ mod tests {
 
     use super::*;
 
-    fn create_pod(installed: AdmissionAddOns, metadata: Value) -> Result<Value, ApiError> {
+    fn create_pod(add_ons: AdmissionAddOns, metadata: Value) -> Result<Value, ApiError> {
         let mut api = ApiServer::new(1);
-        api.set_admission_add_ons(installed);
+        api.set_admission_add_ons(add_ons);
         let mut pod = json!({
             "metadata": {"namespace": "default", "name": "a"},
             "spec": {"containers": [{"name": "own", "image": "i"}]},
@@ -108,9 +105,9 @@ mod tests {
     #[test]
     fn policy_rejects_only_ownerless_pods() {
         let policy = AdmissionAddOns { owned_pods_only: true, ..AdmissionAddOns::default() };
-        let refusal = create_pod(policy, json!({})).expect_err("refused");
-        assert_eq!((refusal.code, refusal.reason), (422, "Invalid"));
-        assert!(refusal.message.starts_with("pods \"a\" is forbidden: "));
+        let error = create_pod(policy, json!({})).expect_err("refused");
+        assert_eq!((error.code, error.reason), (422, "Invalid"));
+        assert!(error.message.starts_with("pods \"a\" is forbidden: "));
         let owner =
             json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s", "uid": "u"});
         assert!(create_pod(policy, json!({"ownerReferences": [owner]})).is_ok());

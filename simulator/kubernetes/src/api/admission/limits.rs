@@ -8,8 +8,11 @@ use serde_json::{Map, Value};
 
 use crate::{
     api::{
-        ApiError, ApiServer, Resource,
-        admission::usage::{ResourceAmounts, effective_pod_resources, parse_resource_list},
+        ApiError, ApiResult, ApiServer, Resource,
+        admission::usage::{
+            ResourceAmounts, containers, effective_pod_resources, parse_resource_list,
+        },
+        error::aggregate,
         metadata::ensure_object,
         quantity::Amount,
         resource::LIMIT_RANGES,
@@ -37,7 +40,7 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     if limits.is_empty() && requests.is_empty() {
         return;
     }
-    let mut said = Vec::new();
+    let mut applied = Vec::new();
     for (list, subject) in [("containers", "container"), ("initContainers", "init container")] {
         let containers = pod["spec"].get_mut(list).and_then(Value::as_array_mut);
         for container in containers.into_iter().flatten() {
@@ -50,13 +53,13 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
                 }
                 let set = add_missing_defaults(&mut container["resources"][part], defaults);
                 if !set.is_empty() {
-                    said.push(format!("{} {what} for {subject}", set.join(", ")));
+                    applied.push(format!("{} {what} for {subject}", set.join(", ")));
                 }
             }
         }
     }
-    if !said.is_empty() {
-        let text = format!("LimitRanger plugin set: {}", said.join("; "));
+    if !applied.is_empty() {
+        let text = format!("LimitRanger plugin set: {}", applied.join("; "));
         ensure_object(&mut pod["metadata"]["annotations"])
             .insert(LIMIT_RANGER_ANNOTATION.into(), text.into());
     }
@@ -79,39 +82,31 @@ fn limits_of_type<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &
 
 impl ApiServer {
     /// Rejects a pod or PVC whose resources are outside the namespace's LimitRanges.
-    pub(super) fn check_limits(&self, r: &Resource, object: &Value) -> Result<(), ApiError> {
+    pub(super) fn check_limits(&self, r: &Resource, object: &Value) -> ApiResult<()> {
         let Some(check) = r.rules.limits else {
             return Ok(());
         };
         for range in self.store.list(&LIMIT_RANGES.id, Some(object.namespace())) {
-            let wrong = check(range, &object["spec"]);
-            let why = match wrong.as_slice() {
-                [] => continue,
-                [one] => one.clone(),
-                many => format!("[{}]", many.join(", ")),
-            };
-            return Err(ApiError::forbidden(r, object.name(), why));
+            let violations = check(range, &object["spec"]);
+            if !violations.is_empty() {
+                return Err(ApiError::forbidden(r, object.name(), aggregate(&violations)));
+            }
         }
         Ok(())
     }
 }
 
 pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for limit in range["spec"]["limits"].as_array().into_iter().flatten() {
         let mut check = |requests: &ResourceAmounts, limits: &ResourceAmounts| {
-            LimitCheck { limit, requests, limits }.collect_violations(&mut wrong);
+            LimitCheck { limit, requests, limits }.collect_violations(&mut violations);
         };
         match limit["type"].as_str() {
             Some("Container") => {
-                let lists = ["containers", "initContainers"].into_iter();
-                for container in lists.flat_map(|list| spec[list].as_array().into_iter().flatten())
-                {
-                    let resources = &container["resources"];
-                    check(
-                        &parse_resource_list(&resources["requests"]),
-                        &parse_resource_list(&resources["limits"]),
-                    );
+                for container in containers(spec) {
+                    let amounts = |part: &str| parse_resource_list(&container["resources"][part]);
+                    check(&amounts("requests"), &amounts("limits"));
                 }
             }
             Some("Pod") => check(
@@ -121,17 +116,18 @@ pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
             _ => {}
         }
     }
-    wrong
+    violations
 }
 
 /// Returns a PVC's violations of a LimitRange. PVCs have only requests, no limits.
 pub(crate) fn claim_violations(range: &Value, spec: &Value) -> Vec<String> {
     let requests = parse_resource_list(&spec["resources"]["requests"]);
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for limit in limits_of_type(range, "PersistentVolumeClaim") {
-        LimitCheck { limit, requests: &requests, limits: &requests }.collect_violations(&mut wrong);
+        LimitCheck { limit, requests: &requests, limits: &requests }
+            .collect_violations(&mut violations);
     }
-    wrong
+    violations
 }
 
 /// One LimitRange item, with the requests and limits to check against it.
@@ -142,40 +138,40 @@ struct LimitCheck<'a> {
 }
 
 impl LimitCheck<'_> {
-    fn collect_violations(&self, wrong: &mut Vec<String>) {
+    fn collect_violations(&self, violations: &mut Vec<String>) {
         for (name, least) in parse_resource_list(&self.limit["min"]) {
             let too_little = |amount: &Amount| *amount < least;
-            wrong.extend(self.bound_violation("minimum", &name, least, too_little, "request"));
+            violations.extend(self.bound_violation("minimum", &name, least, too_little, "request"));
         }
         for (name, most) in parse_resource_list(&self.limit["max"]) {
             let too_much = |amount: &Amount| *amount > most;
-            wrong.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
+            violations.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
-            wrong.push("not modelled: maxLimitRequestRatio of a LimitRange".to_owned());
+            violations.push("not modelled: maxLimitRequestRatio of a LimitRange".to_owned());
         }
     }
 
     /// Returns the violation message if resource `name` breaks a bound, or lacks the required request or limit
-    /// (`must`).
+    /// (`required`).
     fn bound_violation(
         &self,
         bound: &str,
         name: &str,
         enforced: Amount,
         breaks: impl Fn(&Amount) -> bool,
-        must: &str,
+        required: &str,
     ) -> Option<String> {
         let kind = self.limit["type"].as_str().unwrap_or_default();
         let rule = format!("{bound} {name} usage per {kind} is {enforced}");
         let claim = kind == "PersistentVolumeClaim";
-        let must = if claim { "request" } else { must };
+        let required = if claim { "request" } else { required };
         let known = BTreeMap::from([("request", self.requests), ("limit", self.limits)]);
-        if !known[must].contains_key(name) {
-            return Some(format!("{rule}.  No {must} is specified"));
+        if !known[required].contains_key(name) {
+            return Some(format!("{rule}.  No {required} is specified"));
         }
-        let others = known.keys().filter(|other| **other != must && !claim);
-        let broken = [&must].into_iter().chain(others).find_map(|what| {
+        let others = known.keys().filter(|other| **other != required && !claim);
+        let broken = [&required].into_iter().chain(others).find_map(|what| {
             let amount = known[*what].get(name).filter(|amount| breaks(amount))?;
             Some((*what, *amount))
         });

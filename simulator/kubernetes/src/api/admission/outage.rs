@@ -3,7 +3,7 @@
 //! Invariants: kubelet updates and events are still accepted; other writes resume only after all overlapping outages
 //! have ended.
 
-use crate::api::{ApiError, ApiServer};
+use crate::api::{ApiError, ApiResult, ApiServer};
 
 /// The reason that the API server rejects writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl ApiServer {
     }
 
     /// Returns the server for a write by the control plane component `manager`, or the error of an active outage.
-    pub(crate) fn check_outage(&mut self, manager: &str) -> Result<&mut Self, ApiError> {
+    pub(crate) fn check_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),
             _ => Ok(self),

@@ -5,7 +5,10 @@
 use serde_json::Value;
 
 use crate::{
-    api::{ApiError, ApiServer, Resource, metadata::ensure_object, resource::PRIORITY_CLASSES},
+    api::{
+        ApiError, ApiResult, ApiServer, Resource, metadata::ensure_object,
+        resource::PRIORITY_CLASSES,
+    },
     object::Meta,
 };
 
@@ -14,19 +17,18 @@ pub(crate) fn resolve_pod_priority(
     api: &ApiServer,
     r: &Resource,
     pod: &mut Value,
-) -> Result<(), ApiError> {
-    let refuse = |pod: &Value, why: String| Err(ApiError::forbidden(r, pod.name(), why));
+) -> ApiResult<()> {
+    let reject = |pod: &Value, why: String| Err(ApiError::forbidden(r, pod.name(), why));
     let named = pod["spec"]["priorityClassName"].as_str().unwrap_or_default();
     let class = if named.is_empty() {
         let classes = api.store.list(&PRIORITY_CLASSES.id, None);
+        let defaults = classes.filter(|class| class["globalDefault"] == true);
         // If several classes set `globalDefault`, the lowest priority wins.
-        classes
-            .filter(|class| class["globalDefault"] == true)
-            .min_by_key(|class| class["value"].as_i64())
+        defaults.min_by_key(|class| class["value"].as_i64())
     } else {
         let class = api.store.get(&PRIORITY_CLASSES.id, "", named);
         if class.is_none() {
-            return refuse(pod, format!("no PriorityClass with name {named} was found"));
+            return reject(pod, format!("no PriorityClass with name {named} was found"));
         }
         class
     };
@@ -36,7 +38,7 @@ pub(crate) fn resolve_pod_priority(
         let why = format!(
             "the integer value of priority ({given}) must not be provided in pod spec; priority admission controller computed {value} from the given PriorityClass name"
         );
-        return refuse(pod, why);
+        return reject(pod, why);
     }
     let policy = class.and_then(|class| class["preemptionPolicy"].as_str());
     let policy = policy.unwrap_or("PreemptLowerPriority").to_owned();

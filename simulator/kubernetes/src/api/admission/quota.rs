@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::usage::{self, ResourceAmounts, parse_resource_list};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource,
+        ApiError, ApiResult, ApiServer, Resource,
         quantity::Amount,
         resource::{PODS, RESOURCE_QUOTAS},
         storage::write::WriteContext,
@@ -30,26 +30,26 @@ impl ApiServer {
         r: &Resource,
         object: &Value,
         live: Option<&Value>,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         let namespace = object.namespace();
         let quotas: Vec<Arc<Value>> =
             self.store.list(&RESOURCE_QUOTAS.id, Some(namespace)).cloned().collect();
         if quotas.is_empty() {
             return Ok(());
         }
-        let mut more = usage::object_usage(r, object);
+        let mut increase = usage::object_usage(r, object);
         for (name, amount) in live.map(|live| usage::object_usage(r, live)).unwrap_or_default() {
-            let known = more.entry(name).or_default();
+            let known = increase.entry(name).or_default();
             *known = known.minus(amount);
         }
-        more.retain(|_, amount| *amount > Amount::default());
-        let refuse = |why: String| ApiError::forbidden(r, object.name(), why);
+        increase.retain(|_, amount| *amount > Amount::default());
+        let reject = |why: String| ApiError::forbidden(r, object.name(), why);
         let mut charged = Vec::new();
         for quota in &quotas {
             if r.id == PODS.id && live.is_none() {
-                check_required_resources(quota, &object["spec"]).map_err(refuse)?;
+                check_required_resources(quota, &object["spec"]).map_err(reject)?;
             }
-            charged.extend(charge_quota(quota, &more).map_err(refuse)?);
+            charged.extend(charge_quota(quota, &increase).map_err(reject)?);
         }
         let server = WriteContext {
             manager: "kube-apiserver",
@@ -71,8 +71,7 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let limits = REQUIRED_WITH_QUOTA.into_iter();
     for name in limits.filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
-        let lists = ["containers", "initContainers"].into_iter();
-        for container in lists.flat_map(|list| spec[list].as_array().into_iter().flatten()) {
+        for container in usage::containers(spec) {
             if container["resources"][part].get(resource).is_none() {
                 let container = container["name"].as_str().unwrap_or_default();
                 missing.entry(name).or_default().push(container);
@@ -82,44 +81,39 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     if missing.is_empty() {
         return Ok(());
     }
-    let said: Vec<String> = missing
-        .into_iter()
-        .map(|(name, mut containers)| {
-            containers.sort_unstable();
-            format!("{name} for: {}", containers.join(","))
-        })
-        .collect();
+    let describe = |(name, mut containers): (&str, Vec<&str>)| {
+        containers.sort_unstable();
+        format!("{name} for: {}", containers.join(","))
+    };
+    let parts: Vec<String> = missing.into_iter().map(describe).collect();
     let name = quota.name();
-    Err(format!("failed quota: {name}: must specify {}", said.join("; ")))
+    Err(format!("failed quota: {name}: must specify {}", parts.join("; ")))
 }
 
-/// Returns the quota with `more` added to its usage, or `None` if it tracks none of those resources. Fails if it would
-/// be exceeded.
-fn charge_quota(quota: &Value, more: &ResourceAmounts) -> Result<Option<Value>, String> {
+/// Returns the quota with `increase` added to its usage, or `None` if it tracks none of those resources. Fails if it
+/// would be exceeded.
+fn charge_quota(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);
     let counted: Vec<(&String, &Amount)> =
-        more.iter().filter(|(name, _)| hard.contains_key(*name)).collect();
+        increase.iter().filter(|(name, _)| hard.contains_key(*name)).collect();
     if counted.is_empty() {
         return Ok(None);
     }
     let name = quota.name();
     let after =
         |name: &String, amount: &Amount| used.get(name).copied().unwrap_or_default().plus(*amount);
-    let exceeded: Vec<&String> = counted
-        .iter()
-        .filter(|(name, amount)| after(name, amount) > hard[*name])
-        .map(|(name, _)| *name)
-        .collect();
+    let over = counted.iter().filter(|(name, amount)| after(name, amount) > hard[*name]);
+    let exceeded: Vec<&String> = over.map(|(name, _)| *name).collect();
     if !exceeded.is_empty() {
         let list = |amounts: &ResourceAmounts| {
             let amount = |name: &&String| amounts.get(*name).copied().unwrap_or_default();
-            let said = exceeded.iter().map(|name| format!("{name}={}", amount(name)));
-            said.collect::<Vec<_>>().join(",")
+            let parts = exceeded.iter().map(|name| format!("{name}={}", amount(name)));
+            parts.collect::<Vec<_>>().join(",")
         };
-        let (asked, used, hard) = (list(more), list(&used), list(&hard));
+        let (requested, used, hard) = (list(increase), list(&used), list(&hard));
         return Err(format!(
-            "exceeded quota: {name}, requested: {asked}, used: {used}, limited: {hard}"
+            "exceeded quota: {name}, requested: {requested}, used: {used}, limited: {hard}"
         ));
     }
     let mut charged = quota.clone();

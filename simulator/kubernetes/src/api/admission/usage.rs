@@ -15,8 +15,14 @@ pub(crate) type ResourceAmounts = BTreeMap<String, Amount>;
 pub(crate) fn parse_resource_list(list: &Value) -> ResourceAmounts {
     let entries = list.as_object().into_iter().flatten();
     entries
-        .filter_map(|(name, amount)| Some((name.clone(), Amount::parse(amount.as_str()?)?)))
+        .filter_map(|(name, text)| Some((name.clone(), Amount::parse(text.as_str()?)?)))
         .collect()
+}
+
+/// Returns the containers of a pod spec, followed by its init containers.
+pub(crate) fn containers(spec: &Value) -> impl Iterator<Item = &Value> {
+    let lists = [&spec["containers"], &spec["initContainers"]];
+    lists.into_iter().filter_map(Value::as_array).flatten()
 }
 
 /// Returns a pod's effective requests or limits (`part`): the sum over its containers, or its largest init container if

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use crate::api::{
     condition,
-    metadata::{self, ensure_object},
+    error::aggregate,
+    metadata::{ensure_object, set_or_remove},
 };
 
 /// Status, reason and message of the `Terminating` condition before a CRD's objects start being deleted.
@@ -30,7 +31,6 @@ pub(super) const DELETION_COMPLETED: [&str; 3] =
 pub(super) const NEVER_ESTABLISHED: [&str; 3] =
     ["False", "NeverEstablished", "resource was never established"];
 
-/// Returns the status of a newly created CRD.
 pub(crate) fn initial_status(definition: &Value) -> Value {
     json!({
         "conditions": null, "acceptedNames": {"plural": "", "kind": ""},
@@ -52,8 +52,8 @@ pub(crate) fn stored_versions(definition: &Value) -> Value {
     stored.into()
 }
 
-pub(super) fn set_condition(definition: &mut Value, kind: &str, said: [&str; 3], now: Timestamp) {
-    let [status, reason, message] = said;
+pub(super) fn set_condition(definition: &mut Value, kind: &str, state: [&str; 3], now: Timestamp) {
+    let [status, reason, message] = state;
     let new = json!({"type": kind, "status": status, "reason": reason, "message": message});
     let conditions = &mut definition["status"]["conditions"];
     if !conditions.is_array() {
@@ -71,28 +71,28 @@ pub(super) fn reconcile_names<'a>(
     group: impl Iterator<Item = &'a Value>,
     now: Timestamp,
 ) -> Option<Value> {
-    let wanted = &definition["spec"]["names"];
-    let had = &definition["status"]["acceptedNames"];
-    if wanted == had {
+    let desired = &definition["spec"]["names"];
+    let current = &definition["status"]["acceptedNames"];
+    if desired == current {
         return None;
     }
     let taken = UsedNames::from_group(group);
-    let (accepted, conflict) = taken.accept_names(wanted, had);
-    let mut judged = definition.clone();
-    judged["status"]["acceptedNames"] = accepted;
+    let (accepted, conflict) = taken.accept_names(desired, current);
+    let mut updated = definition.clone();
+    updated["status"]["acceptedNames"] = accepted;
     let names = match &conflict {
         None => ["True", "NoConflicts", "no conflicts found"],
         Some((reason, message)) => ["False", *reason, message.as_str()],
     };
-    set_condition(&mut judged, "NamesAccepted", names, now);
+    set_condition(&mut updated, "NamesAccepted", names, now);
     if !condition::is_true(definition, "Established") {
         let established = match conflict {
             None => ["False", "Installing", "the initial names have been accepted"],
             Some(_) => ["False", "NotAccepted", "not all names are accepted"],
         };
-        set_condition(&mut judged, "Established", established, now);
+        set_condition(&mut updated, "Established", established, now);
     }
-    (judged["status"] != definition["status"]).then_some(judged)
+    (updated["status"] != definition["status"]).then_some(updated)
 }
 
 /// The resource and kind names already accepted in an API group.
@@ -118,8 +118,12 @@ impl UsedNames {
     }
 
     /// Returns a CRD's new accepted names, and the reason and message of its last name conflict, if any.
-    fn accept_names(&self, wanted: &Value, had: &Value) -> (Value, Option<(&'static str, String)>) {
-        let (mut accepted, mut conflict) = (had.clone(), None);
+    fn accept_names(
+        &self,
+        desired: &Value,
+        current: &Value,
+    ) -> (Value, Option<(&'static str, String)>) {
+        let (mut accepted, mut conflict) = (current.clone(), None);
         for (field, reason, known) in [
             ("plural", "PluralConflict", &self.resources),
             ("singular", "SingularConflict", &self.resources),
@@ -127,34 +131,27 @@ impl UsedNames {
             ("kind", "KindConflict", &self.kinds),
             ("listKind", "ListKindConflict", &self.kinds),
         ] {
-            let others = name_conflicts(&wanted[field], &had[field], known);
-            match others.as_slice() {
-                [] => metadata::set_or_remove(
-                    ensure_object(&mut accepted),
-                    field,
-                    wanted.get(field).cloned(),
-                ),
-                [one] => conflict = Some((reason, one.clone())),
-                many => conflict = Some((reason, format!("[{}]", many.join(", ")))),
+            let conflicts = name_conflicts(&desired[field], &current[field], known);
+            if conflicts.is_empty() {
+                set_or_remove(ensure_object(&mut accepted), field, desired.get(field).cloned());
+            } else {
+                conflict = Some((reason, aggregate(&conflicts)));
             }
         }
-        let categories = wanted.get("categories").cloned();
-        metadata::set_or_remove(ensure_object(&mut accepted), "categories", categories);
+        let categories = desired.get("categories").cloned();
+        set_or_remove(ensure_object(&mut accepted), "categories", categories);
         (accepted, conflict)
     }
 }
 
 /// Returns a conflict message for each requested name that another CRD already uses.
-fn name_conflicts(wanted: &Value, had: &Value, taken: &BTreeSet<String>) -> Vec<String> {
+fn name_conflicts(desired: &Value, current: &Value, taken: &BTreeSet<String>) -> Vec<String> {
     let names = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();
         let all = list.chain([value]).filter_map(Value::as_str);
         all.map(str::to_owned).collect()
     };
-    let own = names(had);
-    let others = names(wanted).into_iter();
-    others
-        .filter(|name| !own.contains(name) && taken.contains(name))
-        .map(|name| format!("{name:?} is already in use"))
-        .collect()
+    let own = names(current);
+    let new = names(desired).into_iter().filter(|name| !own.contains(name));
+    new.filter(|it| taken.contains(it)).map(|name| format!("{name:?} is already in use")).collect()
 }

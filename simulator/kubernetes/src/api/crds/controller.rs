@@ -5,13 +5,12 @@
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::watch;
 
 use super::{
-    conditions,
     conditions::{
-        DELETION_COMPLETED, DELETION_IN_PROGRESS, DELETION_UNCONFIRMED, NEVER_ESTABLISHED,
+        self, DELETION_COMPLETED, DELETION_IN_PROGRESS, DELETION_UNCONFIRMED, NEVER_ESTABLISHED,
     },
     queue::QueuedCrd,
 };
@@ -24,7 +23,7 @@ use crate::{
         resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
         storage::{delete::DeleteOptions, write::WriteContext},
     },
-    object::Meta,
+    object::{Meta, remove_finalizer},
 };
 
 /// Interval between checks for remaining objects of a terminating CRD.
@@ -46,7 +45,7 @@ impl ApiServer {
 
     /// Reconciles all CRDs that are due at `now`.
     pub fn step(&mut self, now: Timestamp) {
-        while let Some((name, task)) = self.agenda.pop_due(now) {
+        while let Some((name, task)) = self.crd_queue.pop_due(now) {
             let writer = WriteContext::new(task.due, "kube-apiserver");
             self.reconcile_crd(&writer, &name, task);
         }
@@ -55,7 +54,7 @@ impl ApiServer {
     /// Subscribes to the time at which the CRD controllers next have work to do.
     #[must_use]
     pub fn due(&self) -> watch::Receiver<Option<Timestamp>> {
-        self.agenda.next.subscribe()
+        self.crd_queue.next.subscribe()
     }
 
     fn reconcile_crd(&mut self, writer: &WriteContext, name: &str, task: QueuedCrd) {
@@ -69,22 +68,17 @@ impl ApiServer {
             return;
         }
         let group = &stored["spec"]["group"];
-        let others: Vec<Arc<Value>> = self
-            .store
-            .list(&DEFINITIONS.id, None)
-            .filter(|other| other["spec"]["group"] == *group)
-            .cloned()
-            .collect();
-        let others = others.iter().map(AsRef::as_ref);
-        if let Some(judged) = conditions::reconcile_names(&stored, others, writer.now) {
-            self.write_crd_status(writer, judged);
+        let crds = self.store.list(&DEFINITIONS.id, None);
+        let in_group = crds.map(|crd| &**crd).filter(|crd| crd["spec"]["group"] == *group);
+        if let Some(updated) = conditions::reconcile_names(&stored, in_group, writer.now) {
+            self.write_crd_status(writer, updated);
             self.requeue_crd_group(writer, name);
         } else if condition::is_true(&stored, "NamesAccepted")
             && !condition::is_true(&stored, "Established")
         {
             let mut established = (*stored).clone();
-            let said = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
-            conditions::set_condition(&mut established, "Established", said, writer.now);
+            let state = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
+            conditions::set_condition(&mut established, "Established", state, writer.now);
             self.write_crd_status(writer, established);
         }
     }
@@ -92,38 +86,34 @@ impl ApiServer {
     /// Queues the other CRDs of the same group, whose name conflicts may now be resolved.
     fn requeue_crd_group(&mut self, writer: &WriteContext, name: &str) {
         let group = name.split_once('.').map_or("", |(_, group)| group);
-        let others: Vec<String> = self
-            .store
-            .list(&DEFINITIONS.id, None)
-            .filter(|other| other["spec"]["group"] == group && other.name() != name)
-            .map(|other| other.name().to_owned())
-            .collect();
-        for other in others {
-            self.agenda.enqueue(writer.now, &other);
+        for other in self.store.list(&DEFINITIONS.id, None) {
+            if other["spec"]["group"] == group && other.name() != name {
+                self.crd_queue.enqueue(writer.now, other.name());
+            }
         }
     }
 
     /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
     fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
-        let mut said = stored.clone();
+        let mut crd = stored.clone();
         if !condition::is_true(stored, "Established") {
-            conditions::set_condition(&mut said, "Terminating", NEVER_ESTABLISHED, writer.now);
-            return self.remove_cleanup_finalizer(writer, said);
+            conditions::set_condition(&mut crd, "Terminating", NEVER_ESTABLISHED, writer.now);
+            return self.remove_cleanup_finalizer(writer, crd);
         }
-        if task.waits.is_none() {
-            conditions::set_condition(&mut said, "Terminating", DELETION_IN_PROGRESS, writer.now);
-            self.write_crd_status(writer, said.clone());
+        if task.deadline.is_none() {
+            conditions::set_condition(&mut crd, "Terminating", DELETION_IN_PROGRESS, writer.now);
+            self.write_crd_status(writer, crd.clone());
             self.delete_custom_resources(writer, name);
         }
-        let until = task.waits.unwrap_or(writer.now + CLEANUP_TIMEOUT);
+        let until = task.deadline.unwrap_or(writer.now + CLEANUP_TIMEOUT);
         if self.store.list(name, None).next().is_none() {
-            conditions::set_condition(&mut said, "Terminating", DELETION_COMPLETED, writer.now);
-            self.remove_cleanup_finalizer(writer, said);
+            conditions::set_condition(&mut crd, "Terminating", DELETION_COMPLETED, writer.now);
+            self.remove_cleanup_finalizer(writer, crd);
         } else if writer.now < until {
-            self.agenda.requeue_cleanup(name, writer.now + CLEANUP_POLL_INTERVAL, until);
+            self.crd_queue.requeue_cleanup(name, writer.now + CLEANUP_POLL_INTERVAL, until);
         } else {
-            conditions::set_condition(&mut said, "Terminating", DELETION_UNCONFIRMED, writer.now);
-            self.write_crd_status(writer, said);
+            conditions::set_condition(&mut crd, "Terminating", DELETION_UNCONFIRMED, writer.now);
+            self.write_crd_status(writer, crd);
         }
     }
 
@@ -142,10 +132,7 @@ impl ApiServer {
 
     /// Removes the cleanup finalizer, which deletes the CRD unless it has other finalizers.
     fn remove_cleanup_finalizer(&mut self, writer: &WriteContext, mut definition: Value) {
-        let mut held: Vec<&str> = definition.finalizers();
-        held.retain(|finalizer| *finalizer != CRD_CLEANUP_FINALIZER);
-        let held = (!held.is_empty()).then(|| json!(held));
-        metadata::set_or_remove(metadata::metadata_mut(&mut definition), "finalizers", held);
+        remove_finalizer(&mut definition, CRD_CLEANUP_FINALIZER);
         self.write_crd_status(writer, definition);
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct CrdQueue {
 pub(super) struct QueuedCrd {
     pub(super) due: Timestamp,
     /// Deadline for the CRD's remaining objects to be deleted. Set once cleanup has started.
-    pub(super) waits: Option<Timestamp>,
+    pub(super) deadline: Option<Timestamp>,
 }
 
 impl Default for CrdQueue {
@@ -30,14 +30,13 @@ impl Default for CrdQueue {
 impl CrdQueue {
     /// Queues a CRD for reconciliation. An entry that is already queued keeps its due time.
     pub(crate) fn enqueue(&mut self, now: Timestamp, name: &str) {
-        let task = QueuedCrd { due: now + CONTROLLER_DELAY, waits: None };
+        let task = QueuedCrd { due: now + CONTROLLER_DELAY, deadline: None };
         self.tasks.entry(name.to_owned()).or_insert(task);
         self.publish_next_due();
     }
 
     pub(super) fn requeue_cleanup(&mut self, name: &str, due: Timestamp, until: Timestamp) {
-        let waits = Some(until);
-        self.tasks.insert(name.to_owned(), QueuedCrd { due, waits });
+        self.tasks.insert(name.to_owned(), QueuedCrd { due, deadline: Some(until) });
         self.publish_next_due();
     }
 
@@ -51,10 +50,6 @@ impl CrdQueue {
 
     fn publish_next_due(&self) {
         let next = self.tasks.values().map(|task| task.due).min();
-        self.next.send_if_modified(|known| {
-            let changed = *known != next;
-            *known = next;
-            changed
-        });
+        self.next.send_if_modified(|known| std::mem::replace(known, next) != next);
     }
 }

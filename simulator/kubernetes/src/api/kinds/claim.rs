@@ -7,23 +7,22 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, array_items, set_if_empty, storage_class, volume, warnings};
+use super::{
+    Kind, age, array_items, ensure_object, set_if_empty, storage_class, text_or, volume, warnings,
+};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause,
         admission::{
             limits,
             usage::{ResourceAmounts, parse_resource_list},
         },
-        metadata::ensure_object,
         quantity::{self, Amount},
         resource::STORAGE_CLASSES,
-        wire::table::{age, text_or},
     },
-    object::Meta,
+    object::{Meta, add_finalizer},
 };
 
-/// The core/v1 PersistentVolumeClaim resource.
 pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
     id: "persistentvolumeclaims",
     names: ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"],
@@ -32,7 +31,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
     returns_deleted: true,
     default: |claim| set_if_empty(ensure_object(&mut claim["spec"]), "volumeMode", "Filesystem"),
     admit,
-    begin: |claim| claim["status"] = json!({"phase": "Pending"}),
+    prepare_create: |claim| claim["status"] = json!({"phase": "Pending"}),
     validate,
     validate_update,
     admit_update: admit_expansion,
@@ -59,7 +58,7 @@ const ACCESS_MODES: [&str; 4] =
     ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 
 /// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
-fn admit(api: &mut ApiServer, claim: &mut Value) -> Result<(), ApiError> {
+fn admit(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
     let spec = ensure_object(&mut claim["spec"]);
     if !spec.contains_key("storageClassName") {
         let classes = api.store.list(&STORAGE_CLASSES.id, None);
@@ -73,7 +72,7 @@ fn admit(api: &mut ApiServer, claim: &mut Value) -> Result<(), ApiError> {
             spec.insert("storageClassName".to_owned(), class.name().into());
         }
     }
-    volume::add_finalizer(claim, "kubernetes.io/pvc-protection");
+    add_finalizer(claim, "kubernetes.io/pvc-protection");
     Ok(())
 }
 
@@ -93,7 +92,7 @@ fn validate(claim: &Value) -> Vec<StatusCause> {
         None => causes.push(StatusCause::required("spec.resources[storage]", "")),
         Some(size) if quantity::parse_nanos(size).is_none_or(|size| size <= 0) => {
             let why = "must be greater than zero";
-            causes.push(StatusCause::invalid("spec.resources[storage]", format!("{size:?}"), why));
+            causes.push(StatusCause::invalid_text("spec.resources[storage]", size, why));
         }
         Some(_) => {}
     }
@@ -117,24 +116,22 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
         let why = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
         return vec![StatusCause::forbidden("spec", why)];
     }
-    let size = |value: &Value| value.as_str().and_then(quantity::parse_nanos);
-    let wanted = size(&claim["spec"]["resources"]["requests"]["storage"]);
-    let had = size(&live["spec"]["resources"]["requests"]["storage"]);
-    let capacity = size(&live["status"]["capacity"]["storage"]);
-    if wanted < had && wanted < capacity.max(Some(0)) {
+    let (requested, previous) = (requested_size(claim), requested_size(live));
+    let capacity = live["status"]["capacity"]["storage"].as_str().and_then(quantity::parse_nanos);
+    if requested < previous && requested < capacity.max(Some(0)) {
         let why = "field can not be less than status.capacity";
         return vec![StatusCause::forbidden("spec.resources.requests.storage", why)];
     }
     Vec::new()
 }
 
+fn requested_size(claim: &Value) -> Option<i128> {
+    quantity::parse_nanos(claim["spec"]["resources"]["requests"]["storage"].as_str()?)
+}
+
 /// Rejects expanding a PVC that is unbound or whose StorageClass does not allow expansion.
-fn admit_expansion(api: &ApiServer, claim: &Value, live: &Value) -> Result<(), ApiError> {
-    let size = |object: &Value| {
-        let size = &object["spec"]["resources"]["requests"]["storage"];
-        size.as_str().and_then(quantity::parse_nanos)
-    };
-    if size(claim) <= size(live) {
+fn admit_expansion(api: &ApiServer, claim: &Value, live: &Value) -> ApiResult<()> {
+    if requested_size(claim) <= requested_size(live) {
         return Ok(());
     }
     let name = live.name();
@@ -174,10 +171,8 @@ fn cells(now: Timestamp, claim: &Value) -> Vec<Value> {
     let (capacity, access) = if bound.is_empty() {
         (String::new(), String::new())
     } else {
-        (
-            volume::format_size(&status["capacity"]["storage"]),
-            volume::format_access_modes(&status["accessModes"]),
-        )
+        let capacity = volume::format_size(&status["capacity"]["storage"]);
+        (capacity, volume::format_access_modes(&status["accessModes"]))
     };
     vec![
         claim.name().into(),

@@ -4,13 +4,12 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::Value;
 
-use super::{Kind, data};
+use super::{Kind, age, data};
 use crate::{
-    api::{Resource, StatusCause, admission::usage, wire::table::age},
+    api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
-/// The core/v1 ConfigMap resource.
 pub static CONFIG_MAPS: Resource = Resource::built_in(&Kind {
     id: "configmaps",
     names: ["configmaps", "configmap", "ConfigMap"],
@@ -32,7 +31,7 @@ fn validate(map: &Value) -> Vec<StatusCause> {
     for (key, _) in map["data"].as_object().into_iter().flatten() {
         if map["binaryData"].get(key).is_some() {
             let why = "duplicate of key present in binaryData";
-            causes.push(StatusCause::invalid(format!("data[{key}]"), format!("{key:?}"), why));
+            causes.push(StatusCause::invalid_text(format!("data[{key}]"), key, why));
         }
     }
     data::check_keys(map, "binaryData", &mut causes);

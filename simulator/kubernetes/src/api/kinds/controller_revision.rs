@@ -3,16 +3,9 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, array_items, workload};
-use crate::{
-    api::{
-        Resource,
-        wire::table::{age, text_or},
-    },
-    object::Meta,
-};
+use super::{Kind, age, array_items, text_or, workload};
+use crate::{api::Resource, object::Meta};
 
-/// The apps/v1 ControllerRevision resource.
 pub static CONTROLLER_REVISIONS: Resource = Resource::built_in(&Kind {
     id: "controllerrevisions.apps",
     api: ("apps", "v1"),
@@ -30,10 +23,6 @@ fn cells(now: Timestamp, revision: &Value) -> Vec<Value> {
             let group = text_or(&owner["apiVersion"], "").split('/').next().unwrap_or_default();
             format!("{kind}.{group}/{}", text_or(&owner["name"], ""))
         });
-    vec![
-        revision.name().into(),
-        owner.into(),
-        workload::count_cell(&revision["revision"]),
-        age::age_cell(now, revision),
-    ]
+    let number = workload::count_cell(&revision["revision"]);
+    vec![revision.name().into(), owner.into(), number, age::age_cell(now, revision)]
 }

@@ -6,14 +6,13 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, array_items, role, set_if_empty};
+use super::{Kind, array_items, check_supported, ensure_object, role, set_if_empty};
 use crate::{
-    api::{Resource, StatusCause, crds, metadata::ensure_object, names},
+    api::{Resource, StatusCause, crds, names},
     object::Meta,
     schema::{SchemaError, StructuralSchema},
 };
 
-/// The apiextensions.k8s.io/v1 CustomResourceDefinition resource.
 pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     id: "customresourcedefinitions.apiextensions.k8s.io",
     api: ("apiextensions.k8s.io", "v1"),
@@ -25,7 +24,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     generation: true,
     unconditional_update: false,
     default,
-    begin: |definition| definition["status"] = crds::initial_status(definition),
+    prepare_create: |definition| definition["status"] = crds::initial_status(definition),
     validate,
     validate_update,
     complete: |definition| {
@@ -58,17 +57,14 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
     let name = definition.name();
     if name != format!("{plural}.{group}") {
         let why = "must be spec.names.plural+\".\"+spec.group";
-        causes.push(StatusCause::invalid("metadata.name", format!("{name:?}"), why));
+        causes.push(StatusCause::invalid_text("metadata.name", name, why));
     }
     if group.is_empty() {
         causes.push(StatusCause::required("spec.group", ""));
-    } else if let Some(wrong) = names::check_dns_subdomain(&group) {
-        causes.push(StatusCause::invalid("spec.group", format!("{group:?}"), wrong));
+    } else if let Some(error) = names::check_dns_subdomain(&group) {
+        causes.push(StatusCause::invalid_text("spec.group", &group, error));
     }
-    let scope = text(&spec["scope"]);
-    if !["Cluster", "Namespaced"].contains(&scope.as_str()) {
-        causes.push(StatusCause::unsupported("spec.scope", &scope, &["Cluster", "Namespaced"]));
-    }
+    check_supported(&spec["scope"], "spec.scope", &["Cluster", "Namespaced"], &mut causes);
     for field in ["plural", "kind"] {
         if text(&spec["names"][field]).is_empty() {
             causes.push(StatusCause::required(format!("spec.names.{field}"), ""));
@@ -81,11 +77,8 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
     }
     if spec["conversion"]["strategy"] != "None" {
         let message = "not modelled: a conversion strategy other than None";
-        causes.push(StatusCause::new(
-            "FieldValueNotSupported",
-            "spec.conversion.strategy",
-            message,
-        ));
+        let at = "spec.conversion.strategy";
+        causes.push(StatusCause::new("FieldValueNotSupported", at, message));
     }
     check_versions(spec, &mut causes);
     causes
@@ -96,15 +89,10 @@ fn check_names(given: &Value, causes: &mut Vec<StatusCause>) {
     let mut check = |at: String, name: &Value, cased: bool| {
         let name = name.as_str().unwrap_or_default();
         let plain = if cased { name.to_lowercase() } else { name.to_owned() };
-        let wrong = names::check_dns_1035_label(&plain).filter(|_| !name.is_empty());
+        let error = names::check_dns_1035_label(&plain).filter(|_| !name.is_empty());
         let hint = if cased { "may have mixed case, but should otherwise match: " } else { "" };
-        causes.extend(wrong.map(|wrong| {
-            StatusCause::invalid(
-                format!("spec.names.{at}"),
-                format!("{name:?}"),
-                format!("{hint}{wrong}"),
-            )
-        }));
+        let at = format!("spec.names.{at}");
+        causes.extend(error.map(|why| StatusCause::invalid_text(at, name, format!("{hint}{why}"))));
     };
     check("plural".to_owned(), &given["plural"], false);
     check("singular".to_owned(), &given["singular"], false);
@@ -128,12 +116,12 @@ fn check_versions(spec: &Value, causes: &mut Vec<StatusCause>) {
         let schema = &version["schema"]["openAPIV3Schema"];
         if !schema.is_object() {
             causes.push(StatusCause::required(at, ""));
-        } else if let Err(wrong) = StructuralSchema::from_crd(schema) {
+        } else if let Err(error) = StructuralSchema::from_crd(schema) {
             let inside = match versions.len() {
                 1 => "spec.validation.".to_owned(),
                 _ => format!("spec.versions[{index}].schema."),
             };
-            causes.push(schema_error_to_cause(&inside, &wrong));
+            causes.push(schema_error_to_cause(&inside, &error));
         }
         let scale = &version["subresources"]["scale"];
         for (field, root) in [("specReplicasPath", ".spec."), ("statusReplicasPath", ".status.")] {
@@ -141,18 +129,14 @@ fn check_versions(spec: &Value, causes: &mut Vec<StatusCause>) {
             if scale.is_object() && !path.starts_with(root) {
                 let at = format!("spec.versions[{index}].subresources.scale.{field}");
                 let why = format!("should be a json path under {root}");
-                causes.push(StatusCause::invalid(
-                    at,
-                    format!("{path:?}"),
-                    why.trim_end_matches('.'),
-                ));
+                causes.push(StatusCause::invalid_text(at, path, why.trim_end_matches('.')));
             }
         }
     }
 }
 
-fn schema_error_to_cause(inside: &str, wrong: &SchemaError) -> StatusCause {
-    match wrong {
+fn schema_error_to_cause(inside: &str, error: &SchemaError) -> StatusCause {
+    match error {
         SchemaError::Invalid { path, problem } => {
             let reason = match problem.split(':').next() {
                 Some("Required value") => "FieldValueRequired",
@@ -162,21 +146,16 @@ fn schema_error_to_cause(inside: &str, wrong: &SchemaError) -> StatusCause {
             };
             StatusCause::new(reason, format!("{inside}{path}"), problem.as_str())
         }
-        SchemaError::NotModelled { path, what } => StatusCause::new(
-            "FieldValueInvalid",
-            format!("{inside}{path}"),
-            format!("not modelled: {what}"),
-        ),
+        SchemaError::NotModelled { path, what } => {
+            let message = format!("not modelled: {what}");
+            StatusCause::new("FieldValueInvalid", format!("{inside}{path}"), message)
+        }
     }
 }
 
 fn validate_update(definition: &Value, live: &Value) -> Vec<StatusCause> {
-    ["group", "scope"]
-        .iter()
-        .filter(|field| definition["spec"][**field] != live["spec"][**field])
-        .map(|field| {
-            let value = &definition["spec"][*field];
-            StatusCause::invalid(format!("spec.{field}"), value, "field is immutable")
-        })
-        .collect()
+    let (spec, live) = (&definition["spec"], &live["spec"]);
+    let changed = ["group", "scope"].into_iter().filter(|field| spec[*field] != live[*field]);
+    let why = "field is immutable";
+    changed.map(|field| StatusCause::invalid(format!("spec.{field}"), &spec[field], why)).collect()
 }

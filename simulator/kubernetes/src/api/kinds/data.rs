@@ -33,20 +33,20 @@ pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
 pub(super) fn check_keys(object: &Value, list: &str, causes: &mut Vec<StatusCause>) {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     for (key, _) in object[list].as_object().into_iter().flatten() {
-        let mut wrong = |why: &str| {
-            causes.push(StatusCause::invalid(format!("{list}[{key}]"), format!("{key:?}"), why));
+        let mut reject = |why: &str| {
+            causes.push(StatusCause::invalid_text(format!("{list}[{key}]"), key, why));
         };
         if key.len() > 253 {
-            wrong("must be no more than 253 characters");
+            reject("must be no more than 253 characters");
         }
         if key.is_empty() || !key.chars().all(allowed) {
-            wrong(INVALID_KEY_MESSAGE);
+            reject(INVALID_KEY_MESSAGE);
         }
         // These keys would refer to other directories when the object is mounted.
         match key.as_str() {
-            "." => wrong("must not be '.'"),
-            ".." => wrong("must not be '..'"),
-            _ if key.starts_with("..") => wrong("must not start with '..'"),
+            "." => reject("must not be '.'"),
+            ".." => reject("must not be '..'"),
+            _ if key.starts_with("..") => reject("must not start with '..'"),
             _ => {}
         }
     }

@@ -5,23 +5,15 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, pod, set_if_empty, workload};
-use crate::{
-    api::{
-        Resource,
-        metadata::ensure_object,
-        wire::table::{age, format_labels},
-    },
-    object::Meta,
-};
+use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, workload};
+use crate::{api::Resource, object::Meta};
 
-/// The apps/v1 Deployment resource.
 pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
     id: "deployments.apps",
     names: ["deployments", "deployment", "Deployment"],
     short_names: &[Borrowed("deploy")],
     default,
-    begin: |deployment| deployment["status"] = json!({}),
+    prepare_create: |deployment| deployment["status"] = json!({}),
     validate: workload::validate,
     validate_update: workload::check_selector_unchanged,
     columns: &[

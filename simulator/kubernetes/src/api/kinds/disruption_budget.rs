@@ -5,13 +5,12 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, workload};
+use super::{Kind, age, workload};
 use crate::{
-    api::{Resource, StatusCause, wire::table::age},
+    api::{Resource, StatusCause},
     object::Meta,
 };
 
-/// The policy/v1 PodDisruptionBudget resource.
 pub static POD_DISRUPTION_BUDGETS: Resource = Resource::built_in(&Kind {
     id: "poddisruptionbudgets.policy",
     api: ("policy", "v1"),
@@ -20,7 +19,7 @@ pub static POD_DISRUPTION_BUDGETS: Resource = Resource::built_in(&Kind {
     status: true,
     generation: true,
     unconditional_update: false,
-    begin: |budget| {
+    prepare_create: |budget| {
         budget["status"] = json!({
             "disruptionsAllowed": 0, "currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0,
         });
@@ -61,11 +60,11 @@ fn validate(budget: &Value) -> Vec<StatusCause> {
                 causes.push(StatusCause::invalid(at, number, "must be greater than or equal to 0"));
             }
             Value::String(text) if !is_percent(text) => {
-                causes.push(StatusCause::invalid(at, format!("{text:?}"), INVALID_PERCENT_MESSAGE));
+                causes.push(StatusCause::invalid_text(at, text, INVALID_PERCENT_MESSAGE));
             }
             Value::String(text) if parse_percent(text).is_some_and(|percent| percent > 100) => {
                 let why = "must not be greater than 100%";
-                causes.push(StatusCause::invalid(at, format!("{text:?}"), why));
+                causes.push(StatusCause::invalid_text(at, text, why));
             }
             _ => {}
         }

@@ -3,17 +3,9 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, array_items, list_objects_mut, set_if_empty};
-use crate::{
-    api::{
-        Resource,
-        metadata::ensure_object,
-        wire::table::{age, text_or},
-    },
-    object::Meta,
-};
+use super::{Kind, age, array_items, ensure_object, list_objects_mut, set_if_empty, text_or};
+use crate::{api::Resource, object::Meta};
 
-/// The discovery.k8s.io/v1 EndpointSlice resource.
 pub static ENDPOINT_SLICES: Resource = Resource::built_in(&Kind {
     id: "endpointslices.discovery.k8s.io",
     api: ("discovery.k8s.io", "v1"),

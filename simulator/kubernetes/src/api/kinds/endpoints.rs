@@ -4,17 +4,11 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::Value;
 
-use super::{Kind, array_items, endpoint_slice, list_objects_mut, set_if_empty};
-use crate::{
-    api::{
-        Resource,
-        metadata::ensure_object,
-        wire::table::{age, text_or},
-    },
-    object::Meta,
+use super::{
+    Kind, age, array_items, endpoint_slice, ensure_object, list_objects_mut, set_if_empty, text_or,
 };
+use crate::{api::Resource, object::Meta};
 
-/// The core/v1 Endpoints resource.
 pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
     id: "endpoints",
     names: ["endpoints", "endpoints", "Endpoints"],
@@ -23,7 +17,7 @@ pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
     deprecation: Some(
         "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
     ),
-    folder: "services/endpoints",
+    etcd_prefix: "services/endpoints",
     default,
     columns: &[("Name", 0), ("Endpoints", 0), ("Age", 0)],
     cells: |now, endpoints| {

@@ -7,26 +7,19 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::{Kind, kind::ApiConversion};
+use super::{Kind, age, ensure_object, kind::ApiConversion, text_or};
 use crate::{
-    api::{
-        Resource, StatusCause,
-        metadata::ensure_object,
-        wire::table::{age, text_or},
-    },
+    api::{Resource, StatusCause},
     object::Meta,
 };
 
-/// The core/v1 Event resource.
 pub static EVENTS: Resource = Resource::built_in(&Kind {
     default: |event| {
-        add_empty_fields(
-            event,
-            &json!({
-                "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
-                "reportingComponent": "", "reportingInstance": "",
-            }),
-        );
+        let empty = json!({
+            "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
+            "reportingComponent": "", "reportingInstance": "",
+        });
+        add_empty_fields(event, &empty);
     },
     validate: |event| validate(event, true),
     selectable: &[
@@ -53,13 +46,11 @@ pub static EVENTS_V1: Resource = Resource::built_in(&Kind {
         inward: |event| rename_fields(event, RENAMED_FIELDS.map(|(core, own)| (own, core))),
     }),
     default: |event| {
-        add_empty_fields(
-            event,
-            &json!({
-                "deprecatedSource": {}, "deprecatedFirstTimestamp": null,
-                "deprecatedLastTimestamp": null, "eventTime": null,
-            }),
-        );
+        let empty = json!({
+            "deprecatedSource": {}, "deprecatedFirstTimestamp": null,
+            "deprecatedLastTimestamp": null, "eventTime": null,
+        });
+        add_empty_fields(event, &empty);
     },
     validate: |event| validate(event, false),
     selectable: &[
@@ -151,18 +142,15 @@ fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
     if !core && event["eventTime"].is_null() {
         return vec![StatusCause::required("eventTime", "")];
     }
-    let (own, its) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
-    let fits = if its.is_empty() { own == "default" || core } else { own == its };
+    let (own, theirs) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
+    let fits = if theirs.is_empty() { own == "default" || core } else { own == theirs };
     if !fits {
-        causes.push(StatusCause::invalid(at, format!("{its:?}"), "does not match event.namespace"));
+        causes.push(StatusCause::invalid_text(at, theirs, "does not match event.namespace"));
     }
     if !core || !event["eventTime"].is_null() {
-        let (controller, at) = match core {
-            true => (&event["reportingComponent"], "reportingController"),
-            false => (&event["reportingController"], "reportingController"),
-        };
+        let controller = if core { "reportingComponent" } else { "reportingController" };
         let required = [
-            (controller, at),
+            (&event[controller], "reportingController"),
             (&event["reportingInstance"], "reportingInstance"),
             (&event["action"], "action"),
             (&event["reason"], "reason"),
@@ -174,7 +162,7 @@ fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
         }
         let kind = event["type"].as_str().unwrap_or_default();
         if !["Normal", "Warning"].contains(&kind) {
-            causes.push(StatusCause::invalid("type", format!("{kind:?}"), "has invalid value"));
+            causes.push(StatusCause::invalid_text("type", kind, "has invalid value"));
         }
     }
     causes
@@ -187,24 +175,18 @@ fn cells(now: Timestamp, event: &Value) -> Vec<Value> {
         found => found,
     };
     let about = field("involvedObject", "regarding");
-    let first = match field("firstTimestamp", "deprecatedFirstTimestamp").as_str() {
-        Some(time) => Some(time),
-        None => event["eventTime"].as_str(),
-    };
+    let first = field("firstTimestamp", "deprecatedFirstTimestamp").as_str();
+    let first = first.or(event["eventTime"].as_str());
     let series = &event["series"];
-    let last = match field("lastTimestamp", "deprecatedLastTimestamp").as_str() {
-        Some(time) => Some(time),
-        None => series["lastObservedTime"].as_str().or(first),
-    };
+    let last = field("lastTimestamp", "deprecatedLastTimestamp").as_str();
+    let last = last.or(series["lastObservedTime"].as_str()).or(first);
     let count = series["count"].as_i64();
     let count = count.or(field("count", "deprecatedCount").as_i64()).unwrap_or(1);
     let since =
         |time: Option<&str>| time.map_or("<unknown>".into(), |time| age::format_since(now, time));
     let source = field("source", "deprecatedSource");
-    let component = text_or(
-        &source["component"],
-        text_or(field("reportingComponent", "reportingController"), ""),
-    );
+    let reporter = text_or(field("reportingComponent", "reportingController"), "");
+    let component = text_or(&source["component"], reporter);
     let source = match source["host"].as_str().filter(|host| !host.is_empty()) {
         Some(host) => format!("{component}, {host}"),
         None => component.to_owned(),

@@ -3,7 +3,6 @@
 use super::{Kind, workload};
 use crate::api::Resource;
 
-/// The batch/v1 Job resource.
 pub static JOBS: Resource = Resource::built_in(&Kind {
     id: "jobs.batch",
     api: ("batch", "v1"),

@@ -41,13 +41,13 @@ pub(crate) struct Kind {
     /// Whether updating a missing object creates it.
     pub created_by_update: bool,
     /// Whether `deletecollection` is supported. Only applies to cluster-scoped kinds.
-    pub deleted_together: bool,
+    pub delete_collection: bool,
     /// Names of objects that cannot be deleted.
-    pub indispensable: &'static [&'static str],
+    pub undeletable: &'static [&'static str],
     /// The deprecation warning sent to clients that use this kind.
     pub deprecation: Option<&'static str>,
     /// The etcd key prefix that a real server uses, if it is not the plural name.
-    pub folder: &'static str,
+    pub etcd_prefix: &'static str,
     /// Conversions for a kind that serves objects stored by another kind.
     pub view: Option<ApiConversion>,
 
@@ -58,9 +58,9 @@ pub(crate) struct Kind {
     /// Mutating admission for a new object; may reject it. The fields that it sets have no field manager.
     pub admit: fn(&mut ApiServer, &mut Value) -> Result<(), ApiError>,
     /// Sets the server-controlled fields of a new object (`PrepareForCreate`).
-    pub begin: fn(&mut Value),
+    pub prepare_create: fn(&mut Value),
     /// Restores from the live object the fields that an update must not change (`PrepareForUpdate`).
-    pub keep: fn(&mut Value, &Value),
+    pub prepare_update: fn(&mut Value, &Value),
     /// Mutating admission for an updated object.
     pub complete: fn(&mut Value),
     /// Returns an object's validation errors, without considering its previous state.
@@ -129,16 +129,16 @@ impl Kind {
         subresources: &[],
         unmodelled: &[],
         created_by_update: false,
-        deleted_together: true,
-        indispensable: &[],
+        delete_collection: true,
+        undeletable: &[],
         deprecation: None,
-        folder: "",
+        etcd_prefix: "",
         view: None,
         check_name: names::check_dns_subdomain,
         default: |_| {},
         admit: |_, _| Ok(()),
-        begin: |_| {},
-        keep: |_, _| {},
+        prepare_create: |_| {},
+        prepare_update: |_, _| {},
         complete: |_| {},
         validate: |_| Vec::new(),
         validate_update: |_, _| Vec::new(),

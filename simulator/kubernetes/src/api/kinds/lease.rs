@@ -2,16 +2,12 @@
 
 use serde_json::Value;
 
-use super::Kind;
+use super::{Kind, age, text_or};
 use crate::{
-    api::{
-        Resource, StatusCause,
-        wire::table::{age, text_or},
-    },
+    api::{Resource, StatusCause},
     object::Meta,
 };
 
-/// The coordination.k8s.io/v1 Lease resource.
 pub static LEASES: Resource = Resource::built_in(&Kind {
     id: "leases.coordination.k8s.io",
     api: ("coordination.k8s.io", "v1"),

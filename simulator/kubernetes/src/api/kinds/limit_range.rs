@@ -4,10 +4,9 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::Value;
 
-use super::Kind;
-use crate::api::{Resource, metadata::ensure_object};
+use super::{Kind, ensure_object};
+use crate::api::Resource;
 
-/// The core/v1 LimitRange resource.
 pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
     id: "limitranges",
     names: ["limitranges", "limitrange", "LimitRange"],

@@ -31,13 +31,9 @@ pub(super) fn check_labels(labels: &Value, at: &str, causes: &mut Vec<StatusCaus
         let value = value.as_str().unwrap_or_default();
         if value.len() > 63 {
             let why = "must be no more than 63 characters";
-            causes.push(StatusCause::invalid(at, format!("{value:?}"), why));
+            causes.push(StatusCause::invalid_text(at, value, why));
         } else if !value.is_empty() && !is_name_part(value) {
-            causes.push(StatusCause::invalid(
-                at,
-                format!("{value:?}"),
-                INVALID_LABEL_VALUE_MESSAGE,
-            ));
+            causes.push(StatusCause::invalid_text(at, value, INVALID_LABEL_VALUE_MESSAGE));
         }
     }
 }
@@ -66,7 +62,7 @@ fn check_owners(meta: &Value, causes: &mut Vec<StatusCause>) {
             let given = owner[field].as_str().unwrap_or_default();
             if given.is_empty() || (field == "apiVersion" && !has_version(given)) {
                 let at = format!("{at}.{field}");
-                causes.push(StatusCause::invalid(at, format!("{given:?}"), why));
+                causes.push(StatusCause::invalid_text(at, given, why));
             }
         }
         if owner["apiVersion"] == "v1" && owner["kind"] == "Event" {
@@ -77,9 +73,7 @@ fn check_owners(meta: &Value, causes: &mut Vec<StatusCause>) {
     let controllers: Vec<&Value> =
         array_items(&meta["ownerReferences"]).filter(|owner| owner["controller"] == true).collect();
     if let [first, second, ..] = controllers.as_slice() {
-        let text =
-            |owner: &Value, field: &str| owner[field].as_str().unwrap_or_default().to_owned();
-        let name = |owner: &Value| format!("{}/{}", text(owner, "kind"), text(owner, "name"));
+        let name = |owner: &Value| format!("{}/{}", owner.text("/kind"), owner.text("/name"));
         let why = format!(
             "Only one reference can have Controller set to true. Found \"true\" in references for {} and {}",
             name(first),
@@ -101,10 +95,7 @@ fn has_version(api_version: &str) -> bool {
 /// Formats an owner reference as JSON, with fields in the order of the Go struct.
 fn format_owner_reference(owner: &Value) -> String {
     let order = ["apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion"];
-    let fields = order.iter().filter_map(|field| {
-        let value = owner.get(*field)?;
-        Some(format!("{field:?}:{value}"))
-    });
+    let fields = order.iter().filter_map(|name| Some(format!("{name:?}:{}", owner.get(*name)?)));
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }
 
@@ -117,7 +108,7 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>)
         if strict && !finalizer.contains('/') && !STANDARD_FINALIZERS.contains(finalizer) {
             let why = "name is neither a standard finalizer name nor is it fully qualified";
             let at = format!("metadata.finalizers[{index}]");
-            causes.push(StatusCause::invalid(at, format!("{finalizer:?}"), why));
+            causes.push(StatusCause::invalid_text(at, finalizer, why));
         }
     }
     if ["orphan", "foregroundDeletion"].iter().all(|policy| finalizers.contains(policy)) {
@@ -129,27 +120,20 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>)
 
 /// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
 fn check_qualified_name(key: &str, at: &str, causes: &mut Vec<StatusCause>) {
-    let (prefix, name) = match key.split_once('/') {
-        Some((prefix, name)) => (Some(prefix), name),
-        None => (None, key),
-    };
-    let mut wrong = |why: String| causes.push(StatusCause::invalid(at, format!("{key:?}"), why));
-    match prefix {
-        Some("") => wrong("prefix part must be non-empty".to_owned()),
-        Some(prefix) => {
-            if let Some(why) = names::check_dns_subdomain(prefix) {
-                wrong(format!("prefix part {why}"));
-            }
-        }
-        None => {}
+    let (prefix, name) = key.split_once('/').map_or((None, key), |(left, name)| (Some(left), name));
+    let mut reject = |why: String| causes.push(StatusCause::invalid_text(at, key, why));
+    if prefix == Some("") {
+        reject("prefix part must be non-empty".to_owned());
+    } else if let Some(why) = prefix.and_then(names::check_dns_subdomain) {
+        reject(format!("prefix part {why}"));
     }
     if name.is_empty() {
-        wrong("name part must be non-empty".to_owned());
+        reject("name part must be non-empty".to_owned());
     } else if name.len() > 63 {
-        wrong("name part must be no more than 63 characters".to_owned());
+        reject("name part must be no more than 63 characters".to_owned());
     }
     if !is_name_part(name) {
-        wrong(INVALID_NAME_MESSAGE.to_owned());
+        reject(INVALID_NAME_MESSAGE.to_owned());
     }
 }
 
@@ -174,12 +158,12 @@ mod tests {
             "finalizers": ["foo"], "labels": {"a b": "c", "d": "e f"},
             "ownerReferences": [{"kind": "x"}],
         }});
-        let told: Vec<String> = validate(&CONFIG_MAPS, &object)
+        let messages: Vec<String> = validate(&CONFIG_MAPS, &object)
             .iter()
             .map(|cause| format!("{}: {}", cause.field, cause.message))
             .collect();
         assert_eq!(
-            told,
+            messages,
             [
                 format!("metadata.labels: Invalid value: \"a b\": {INVALID_NAME_MESSAGE}"),
                 format!("metadata.labels: Invalid value: \"e f\": {INVALID_LABEL_VALUE_MESSAGE}"),

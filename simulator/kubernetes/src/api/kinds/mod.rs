@@ -36,8 +36,9 @@ mod workload;
 use serde_json::{Map, Value};
 
 use super::{
-    ApiError, Resource, StatusCause,
+    ApiError, ApiResult, Resource, StatusCause,
     metadata::{ensure_object, set_or_remove},
+    wire::table::{age, format_labels, join_or, text_or},
 };
 
 pub(super) use crd::CRD_CLEANUP_FINALIZER;
@@ -45,6 +46,9 @@ pub(crate) use data::decode_base64;
 pub(super) use data::encode_base64;
 pub(super) use kind::{Kind, Subresource, TableColumn};
 pub(super) use priority_class::system_classes;
+
+/// The fields of a JSON object.
+type Fields = Map<String, Value>;
 
 macro_rules! built_ins {
     ($($module:ident::$name:ident),* $(,)?) => {
@@ -98,7 +102,7 @@ pub(super) fn prepare_for_create(r: &Resource, object: &mut Value) {
     if r.status {
         ensure_object(object).remove("status");
     }
-    (r.rules.begin)(object);
+    (r.rules.prepare_create)(object);
 }
 
 /// Restores from `live` the fields that a write to `subresource` must not change.
@@ -107,8 +111,8 @@ pub(super) fn prepare_for_update(
     subresource: &str,
     object: &mut Value,
     live: &Value,
-) -> Result<(), ApiError> {
-    let keep = |fields: &mut Map<String, Value>, name: &str| {
+) -> ApiResult<()> {
+    let keep = |fields: &mut Fields, name: &str| {
         set_or_remove(fields, name, live.get(name).cloned());
     };
     let fields = ensure_object(object);
@@ -117,15 +121,12 @@ pub(super) fn prepare_for_update(
             if r.status {
                 keep(fields, "status");
             }
-            (r.rules.keep)(object, live);
+            (r.rules.prepare_update)(object, live);
         }
         "status" if r.status => {
             let names = fields.keys().chain(live.as_object().into_iter().flat_map(Map::keys));
-            let others: Vec<String> = names
-                .filter(|name| !matches!(name.as_str(), "metadata" | "status"))
-                .cloned()
-                .collect();
-            for name in others {
+            let fixed = names.filter(|name| !matches!(name.as_str(), "metadata" | "status"));
+            for name in fixed.cloned().collect::<Vec<_>>() {
                 keep(fields, &name);
             }
         }
@@ -156,32 +157,38 @@ pub(super) fn desired_state_changed(r: &Resource, object: &Value, live: &Value) 
 }
 
 /// Sets a field to `value` if it is absent, null or an empty string.
-fn set_if_empty(fields: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
-    let absent = match fields.get(name) {
-        None | Some(Value::Null) => true,
-        Some(Value::String(text)) => text.is_empty(),
-        _ => false,
-    };
-    if absent {
+fn set_if_empty(fields: &mut Fields, name: &str, value: impl Into<Value>) {
+    if fields.get(name).is_none_or(|given| given.is_null() || *given == "") {
         fields.insert(name.to_owned(), value.into());
     }
 }
 
 /// Iterates mutably over the objects in the list field `name`.
 fn list_objects_mut<'a>(
-    fields: &'a mut Map<String, Value>,
+    fields: &'a mut Fields,
     name: &str,
-) -> impl Iterator<Item = &'a mut Map<String, Value>> {
+) -> impl Iterator<Item = &'a mut Fields> {
     let list = fields.get_mut(name).and_then(Value::as_array_mut);
     list.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// Returns the field `name` mutably if it is an object.
-fn object_field_mut<'a>(
-    fields: &'a mut Map<String, Value>,
-    name: &str,
-) -> Option<&'a mut Map<String, Value>> {
+/// Returns the field `name` if it is an object.
+fn object_field_mut<'a>(fields: &'a mut Fields, name: &str) -> Option<&'a mut Fields> {
     fields.get_mut(name).and_then(Value::as_object_mut)
+}
+
+/// Checks that the string `value` is one of `supported`.
+fn check_supported(value: &Value, at: &str, supported: &[&str], causes: &mut Vec<StatusCause>) {
+    let value = value.as_str().unwrap_or_default();
+    if !supported.contains(&value) {
+        causes.push(StatusCause::unsupported(at, value, supported));
+    }
+}
+
+fn check_not_negative(value: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+    if let Some(value) = value.as_i64().filter(|value| *value < 0) {
+        causes.push(StatusCause::invalid(at, value, "must be greater than or equal to 0"));
+    }
 }
 
 fn array_items(value: &Value) -> impl Iterator<Item = &Value> {

@@ -4,18 +4,12 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, array_items};
+use super::{Kind, age, array_items, ensure_object, text_or};
 use crate::{
-    api::{
-        Resource,
-        metadata::{self, ensure_object},
-        names,
-        wire::table::{age, text_or},
-    },
+    api::{Resource, metadata, names},
     object::Meta,
 };
 
-/// The core/v1 Namespace resource.
 pub static NAMESPACES: Resource = Resource::built_in(&Kind {
     id: "namespaces",
     names: ["namespaces", "namespace", "Namespace"],
@@ -23,19 +17,19 @@ pub static NAMESPACES: Resource = Resource::built_in(&Kind {
     namespaced: false,
     status: true,
     subresources: &[("finalize", ["", "", ""], &["update"])],
-    deleted_together: false,
-    indispensable: &["default", "kube-system", "kube-public"],
+    delete_collection: false,
+    undeletable: &["default", "kube-system", "kube-public"],
     check_name: names::check_dns_label,
     default: |namespace| {
         let name = namespace.name().to_owned();
         let labels = metadata::metadata_mut(namespace).entry("labels").or_insert(Value::Null);
         ensure_object(labels).insert("kubernetes.io/metadata.name".to_owned(), name.into());
     },
-    begin: |namespace| {
+    prepare_create: |namespace| {
         namespace["spec"] = json!({"finalizers": ["kubernetes"]});
         namespace["status"] = json!({"phase": "Active"});
     },
-    keep: |namespace, live| {
+    prepare_update: |namespace, live| {
         metadata::set_or_remove(ensure_object(namespace), "spec", live.get("spec").cloned())
     },
     mark: Some(|_, namespace| namespace["status"]["phase"] = "Terminating".into()),

@@ -4,16 +4,9 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, set_if_empty};
-use crate::{
-    api::{
-        Resource,
-        wire::table::{age, format_labels},
-    },
-    object::Meta,
-};
+use super::{Kind, age, format_labels, set_if_empty};
+use crate::{api::Resource, object::Meta};
 
-/// The networking.k8s.io/v1 NetworkPolicy resource.
 pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
     id: "networkpolicies.networking.k8s.io",
     api: ("networking.k8s.io", "v1"),
@@ -23,11 +16,8 @@ pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
     default,
     columns: &[("Name", 0), ("Pod-Selector", 0), ("Age", 0)],
     cells: |now, policy| {
-        vec![
-            policy.name().into(),
-            format_labels(&policy["spec"]["podSelector"]["matchLabels"]).into(),
-            age::age_cell(now, policy),
-        ]
+        let selector = format_labels(&policy["spec"]["podSelector"]["matchLabels"]);
+        vec![policy.name().into(), selector.into(), age::age_cell(now, policy)]
     },
     ..Kind::DEFAULTS
 });

@@ -5,16 +5,9 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, array_items};
-use crate::{
-    api::{
-        Resource,
-        wire::table::{age, join_or, text_or},
-    },
-    object::Meta,
-};
+use super::{Kind, age, array_items, join_or, text_or};
+use crate::{api::Resource, object::Meta};
 
-/// The core/v1 Node resource.
 pub static NODES: Resource = Resource::built_in(&Kind {
     id: "nodes",
     names: ["nodes", "node", "Node"],
@@ -44,8 +37,7 @@ const ROLE_LABEL_PREFIX: &str = "node-role.kubernetes.io/";
 fn cells(now: Timestamp, node: &Value) -> Vec<Value> {
     let status = &node["status"];
     let info = &status["nodeInfo"];
-    let ready = array_items(&status["conditions"]).find(|condition| condition["type"] == "Ready");
-    let mut state = match ready.map(|condition| condition["status"] == "True") {
+    let mut state = match node.condition("Ready").map(|condition| condition["status"] == "True") {
         Some(true) => "Ready",
         Some(false) => "NotReady",
         None => "Unknown",

@@ -11,22 +11,20 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
-use super::{Kind, array_items, set_if_empty, warnings};
+use super::{Kind, array_items, ensure_object, set_if_empty, warnings};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause,
         admission::{
             limits, priority,
-            usage::{ResourceAmounts, effective_pod_resources},
+            usage::{ResourceAmounts, containers, effective_pod_resources},
         },
-        metadata::ensure_object,
         quantity::{self, Amount},
         resource::SERVICE_ACCOUNTS,
     },
     object::Meta,
 };
 
-/// The core/v1 Pod resource.
 pub static PODS: Resource = Resource::built_in(&Kind {
     id: "pods",
     names: ["pods", "pod", "Pod"],
@@ -46,7 +44,9 @@ pub static PODS: Resource = Resource::built_in(&Kind {
         sync_pod_ips(pod);
     },
     admit,
-    begin: |pod| pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])}),
+    prepare_create: |pod| {
+        pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])})
+    },
     validate: |pod| validation::validate(&pod["spec"], "spec"),
     validate_status,
     validate_update: validation::validate_update,
@@ -77,7 +77,7 @@ const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 /// Runs mutating admission on a new pod: LimitRange defaults, ServiceAccount, priority, default tolerations and sidecar
 /// injection.
-fn admit(api: &mut ApiServer, pod: &mut Value) -> Result<(), ApiError> {
+fn admit(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
     let (namespace, name) = (pod.namespace().to_owned(), pod.name().to_owned());
     limits::apply_limit_defaults(api, pod);
     let spec = ensure_object(&mut pod["spec"]);
@@ -148,7 +148,7 @@ fn sync_pod_ips(pod: &mut Value) {
 fn qos_class(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;
-    for container in array_items(&spec["containers"]).chain(array_items(&spec["initContainers"])) {
+    for container in containers(spec) {
         for name in ["cpu", "memory"] {
             let amount = |list: &str| {
                 let text = container["resources"][list][name].as_str();
@@ -166,29 +166,22 @@ fn qos_class(spec: &Value) -> &'static str {
     }
 }
 
-/// Validates the IP addresses in `status.podIPs`.
 fn validate_status(pod: &Value) -> Vec<StatusCause> {
-    let addresses = pod["status"]["podIPs"].as_array().into_iter().flatten();
-    let wrong = addresses.enumerate().filter_map(|(index, address)| {
-        let text = address["ip"].as_str().unwrap_or_default();
-        let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
-        let is_wrong = text.parse::<std::net::IpAddr>().is_err();
-        is_wrong.then(|| {
-            StatusCause::invalid(format!("status.podIPs[{index}]"), format!("{text:?}"), why)
-        })
-    });
-    wrong.collect()
+    let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
+    let ips = array_items(&pod["status"]["podIPs"]).map(|it| it.text("/ip")).enumerate();
+    let bad = ips.filter(|(_, ip)| ip.parse::<std::net::IpAddr>().is_err());
+    bad.map(|(i, ip)| StatusCause::invalid_text(format!("status.podIPs[{i}]"), ip, why)).collect()
 }
 
 /// Returns a pod's deletion grace period in seconds, which is 0 if it is unscheduled or has terminated.
-fn grace_period_seconds(pod: &Value, asked: Option<i64>) -> i64 {
+fn grace_period_seconds(pod: &Value, requested: Option<i64>) -> i64 {
     let unbound = pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty);
     let ended = matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
     if unbound || ended {
         return 0;
     }
     let own = pod["spec"]["terminationGracePeriodSeconds"].as_i64().unwrap_or(30);
-    let grace = asked.unwrap_or(own);
+    let grace = requested.unwrap_or(own);
     if grace < 0 { 1 } else { grace }
 }
 
@@ -216,18 +209,13 @@ mod tests {
     #[test]
     fn qos_class_follows_requests_and_limits() {
         let spec = |resources: Value| json!({"containers": [{"resources": resources}]});
+        let limits = json!({"cpu": "1", "memory": "1Gi"});
         for (resources, expected) in [
             (json!({}), "BestEffort"),
             (json!({"requests": {"cpu": "1"}}), "Burstable"),
-            (json!({"limits": {"cpu": "1", "memory": "1Gi"}}), "Guaranteed"),
-            (
-                json!({"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1000m"}}),
-                "Guaranteed",
-            ),
-            (
-                json!({"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1m"}}),
-                "Burstable",
-            ),
+            (json!({"limits": limits}), "Guaranteed"),
+            (json!({"limits": limits, "requests": {"cpu": "1000m"}}), "Guaranteed"),
+            (json!({"limits": limits, "requests": {"cpu": "1m"}}), "Burstable"),
         ] {
             assert_eq!(qos_class(&spec(resources.clone())), expected, "{resources}");
         }

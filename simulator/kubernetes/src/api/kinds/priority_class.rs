@@ -4,10 +4,9 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, set_if_empty};
-use crate::api::{Resource, StatusCause, metadata::ensure_object};
+use super::{Kind, ensure_object, set_if_empty};
+use crate::api::{Resource, StatusCause};
 
-/// The built-in PriorityClass resource.
 pub static PRIORITY_CLASSES: Resource = Resource::built_in(&Kind {
     id: "priorityclasses.scheduling.k8s.io",
     api: ("scheduling.k8s.io", "v1"),

@@ -5,17 +5,9 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, pod, set_if_empty, workload};
-use crate::{
-    api::{
-        Resource,
-        metadata::ensure_object,
-        wire::table::{age, format_labels},
-    },
-    object::Meta,
-};
+use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, workload};
+use crate::{api::Resource, object::Meta};
 
-/// The built-in ReplicaSet resource.
 pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
     id: "replicasets.apps",
     names: ["replicasets", "replicaset", "ReplicaSet"],
@@ -25,7 +17,7 @@ pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
         set_if_empty(spec, "replicas", 1);
         pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
     },
-    begin: |set| set["status"] = json!({"replicas": 0}),
+    prepare_create: |set| set["status"] = json!({"replicas": 0}),
     validate: workload::validate,
     validate_update: workload::check_selector_unchanged,
     selectable: &["status.replicas"],

@@ -7,14 +7,13 @@ use serde_json::{Value, json};
 use super::Kind;
 use crate::api::{Resource, StatusCause, admission::usage};
 
-/// The built-in ResourceQuota resource.
 pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     id: "resourcequotas",
     names: ["resourcequotas", "resourcequota", "ResourceQuota"],
     short_names: &[Borrowed("quota")],
     status: true,
     returns_deleted: true,
-    begin: |quota| quota["status"] = json!({}),
+    prepare_create: |quota| quota["status"] = json!({}),
     validate,
     uses: |_| usage::unit_usage("resourcequotas"),
     ..Kind::DEFAULTS
@@ -22,12 +21,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
 
 /// Rejects quotas with `scopes` or `scopeSelector`, which the simulator does not model.
 fn validate(quota: &Value) -> Vec<StatusCause> {
-    let scopes = ["scopes", "scopeSelector"].into_iter();
-    scopes
-        .filter(|field| !quota["spec"][*field].is_null())
-        .map(|field| {
-            let message = "not modelled: a quota with a scope";
-            StatusCause::new("FieldValueNotSupported", format!("spec.{field}"), message)
-        })
-        .collect()
+    let scopes = ["scopes", "scopeSelector"].into_iter().filter(|it| !quota["spec"][*it].is_null());
+    let why = "not modelled: a quota with a scope";
+    scopes.map(|it| StatusCause::new("FieldValueNotSupported", format!("spec.{it}"), why)).collect()
 }

@@ -9,14 +9,12 @@ use crate::{
     object::Meta,
 };
 
-/// The built-in Role resource.
 pub static ROLES: Resource = Resource::built_in(&Kind {
     id: "roles.rbac.authorization.k8s.io",
     names: ["roles", "role", "Role"],
     ..ROLE_KIND_DEFAULTS
 });
 
-/// The built-in ClusterRole resource.
 pub static CLUSTER_ROLES: Resource = Resource::built_in(&Kind {
     id: "clusterroles.rbac.authorization.k8s.io",
     names: ["clusterroles", "clusterrole", "ClusterRole"],

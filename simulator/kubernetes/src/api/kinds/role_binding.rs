@@ -3,25 +3,21 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, array_items, list_objects_mut, object_field_mut, set_if_empty};
+use super::{
+    Kind, age, array_items, ensure_object, list_objects_mut, object_field_mut, set_if_empty,
+    text_or,
+};
 use crate::{
-    api::{
-        Resource,
-        metadata::ensure_object,
-        names,
-        wire::table::{age, text_or},
-    },
+    api::{Resource, names},
     object::Meta,
 };
 
-/// The built-in RoleBinding resource.
 pub static ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
     id: "rolebindings.rbac.authorization.k8s.io",
     names: ["rolebindings", "rolebinding", "RoleBinding"],
     ..BINDING_KIND_DEFAULTS
 });
 
-/// The built-in ClusterRoleBinding resource.
 pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
     id: "clusterrolebindings.rbac.authorization.k8s.io",
     names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],

@@ -4,18 +4,12 @@
 
 use serde_json::{Map, Value};
 
-use super::{Kind, data, set_if_empty};
+use super::{Kind, age, data, ensure_object, set_if_empty, text_or};
 use crate::{
-    api::{
-        Resource, StatusCause,
-        admission::usage,
-        metadata::ensure_object,
-        wire::table::{age, text_or},
-    },
+    api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
-/// The built-in Secret resource.
 pub static SECRETS: Resource = Resource::built_in(&Kind {
     id: "secrets",
     names: ["secrets", "secret", "Secret"],
@@ -26,12 +20,8 @@ pub static SECRETS: Resource = Resource::built_in(&Kind {
     selectable: &["type"],
     columns: &[("Name", 0), ("Type", 0), ("Data", 0), ("Age", 0)],
     cells: |now, secret| {
-        vec![
-            secret.name().into(),
-            text_or(&secret["type"], "").into(),
-            data::entry_count(&secret["data"]).into(),
-            age::age_cell(now, secret),
-        ]
+        let (kind, count) = (text_or(&secret["type"], ""), data::entry_count(&secret["data"]));
+        vec![secret.name().into(), kind.into(), count.into(), age::age_cell(now, secret)]
     },
     ..Kind::DEFAULTS
 });

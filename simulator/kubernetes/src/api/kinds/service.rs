@@ -8,20 +8,18 @@ use jiff::Timestamp;
 use rand::{Rng, rngs::SmallRng};
 use serde_json::{Value, json};
 
-use super::{Kind, array_items, list_objects_mut, set_if_empty};
+use super::{
+    Kind, age, array_items, check_supported, ensure_object, format_labels, join_or,
+    list_objects_mut, set_if_empty, text_or,
+};
 use crate::{
     api::{
-        ApiServer, Resource, StatusCause,
-        admission::usage::ResourceAmounts,
-        metadata::ensure_object,
-        names,
+        ApiServer, Resource, StatusCause, admission::usage::ResourceAmounts, names,
         quantity::Amount,
-        wire::table::{age, format_labels, join_or, text_or},
     },
     object::Meta,
 };
 
-/// The built-in Service resource.
 pub static SERVICES: Resource = Resource::built_in(&Kind {
     id: "services",
     names: ["services", "service", "Service"],
@@ -31,11 +29,11 @@ pub static SERVICES: Resource = Resource::built_in(&Kind {
     returns_deleted: true,
     created_by_update: true,
     unmodelled: &["proxy"],
-    folder: "services/specs",
+    etcd_prefix: "services/specs",
     check_name: names::check_dns_1035_label,
     default: set_defaults,
-    begin: |service| service["status"] = json!({"loadBalancer": {}}),
-    keep: keep_allocated,
+    prepare_create: |service| service["status"] = json!({"loadBalancer": {}}),
+    prepare_update: keep_allocated,
     validate,
     validate_update,
     allocate: allocate_addresses,
@@ -65,8 +63,7 @@ fn set_defaults(service: &mut Value) {
     if spec["type"] != "ExternalName" {
         set_if_empty(spec, "internalTrafficPolicy", "Cluster");
     }
-    let published = ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind);
-    if published {
+    if spec["type"] == "NodePort" || spec["type"] == "LoadBalancer" {
         set_if_empty(spec, "externalTrafficPolicy", "Cluster");
     }
     if spec["type"] == "LoadBalancer" {
@@ -147,13 +144,13 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     }
     let taken: BTreeSet<&str> =
         others().filter_map(|other| other["spec"]["clusterIP"].as_str()).collect();
-    let wanted = spec.get("clusterIP").and_then(Value::as_str).unwrap_or_default().to_owned();
-    let given = match wanted.as_str() {
-        "None" => wanted,
+    let requested = spec.get("clusterIP").and_then(Value::as_str).unwrap_or_default().to_owned();
+    let given = match requested.as_str() {
+        "None" => requested,
         "" => pick_free_ip(&mut api.rng, &taken),
-        wanted => match check_requested_ip(wanted, &taken) {
+        requested => match check_requested_ip(requested, &taken) {
             Some(cause) => return vec![cause],
-            None => wanted.to_owned(),
+            None => requested.to_owned(),
         },
     };
     let headless = given == "None";
@@ -194,20 +191,20 @@ fn pick_free_ip(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
     }
 }
 
-fn check_requested_ip(wanted: &str, taken: &BTreeSet<&str>) -> Option<StatusCause> {
-    let refuse = |why: &str| {
-        let why = format!("failed to allocate IP {wanted}: {why}");
-        Some(StatusCause::invalid("spec.clusterIPs", json!([wanted]), why))
+fn check_requested_ip(requested: &str, taken: &BTreeSet<&str>) -> Option<StatusCause> {
+    let reject = |why: &str| {
+        let why = format!("failed to allocate IP {requested}: {why}");
+        Some(StatusCause::invalid("spec.clusterIPs", json!([requested]), why))
     };
-    let Ok(ip) = wanted.parse::<std::net::Ipv4Addr>() else {
+    let Ok(ip) = requested.parse::<std::net::Ipv4Addr>() else {
         let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
-        return Some(StatusCause::invalid("spec.clusterIPs[0]", format!("{wanted:?}"), why));
+        return Some(StatusCause::invalid_text("spec.clusterIPs[0]", requested, why));
     };
     if ip.octets()[..2] != [10, 96] {
-        return refuse("the provided network does not match the current range");
+        return reject("the provided network does not match the current range");
     }
-    if taken.contains(wanted) {
-        return refuse("provided IP is already allocated");
+    if taken.contains(requested) {
+        return reject("provided IP is already allocated");
     }
     None
 }
@@ -239,14 +236,9 @@ fn validate(service: &Value) -> Vec<StatusCause> {
             causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
         }
     }
-    let affinity = spec["sessionAffinity"].as_str().unwrap_or_default();
-    if !["ClientIP", "None"].contains(&affinity) {
-        let known = ["ClientIP", "None"];
-        causes.push(StatusCause::unsupported("spec.sessionAffinity", affinity, &known));
-    }
-    if !SERVICE_TYPES.contains(&kind) {
-        causes.push(StatusCause::unsupported("spec.type", kind, &SERVICE_TYPES));
-    }
+    let affinities = ["ClientIP", "None"];
+    check_supported(&spec["sessionAffinity"], "spec.sessionAffinity", &affinities, &mut causes);
+    check_supported(&spec["type"], "spec.type", &SERVICE_TYPES, &mut causes);
     if kind == "ExternalName" && spec["externalName"].as_str().is_none_or(str::is_empty) {
         causes.push(StatusCause::required("spec.externalName", ""));
     }
@@ -257,16 +249,11 @@ fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<StatusCause>
     let name = port["name"].as_str().unwrap_or_default();
     if name.is_empty() && named {
         causes.push(StatusCause::required(format!("{at}.name"), ""));
-    } else if let Some(wrong) =
-        Some(name).filter(|name| !name.is_empty()).and_then(names::check_dns_label)
-    {
-        causes.push(StatusCause::invalid(format!("{at}.name"), format!("{name:?}"), wrong));
+    } else if let Some(why) = names::check_dns_label(name).filter(|_| !name.is_empty()) {
+        causes.push(StatusCause::invalid_text(format!("{at}.name"), name, why));
     }
     for field in ["port", "targetPort"] {
-        let number = match &port[field] {
-            Value::Null => Some(0),
-            value => value.as_i64(),
-        };
+        let number = if port[field].is_null() { Some(0) } else { port[field].as_i64() };
         if let Some(number) = number.filter(|number| !(1..=65535).contains(number)) {
             causes.push(StatusCause::invalid(format!("{at}.{field}"), number, PORT_RANGE_MESSAGE));
         }
@@ -274,9 +261,7 @@ fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<StatusCause>
 }
 
 fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {
-    let address =
-        |object: &Value| object["spec"]["clusterIP"].as_str().unwrap_or_default().to_owned();
-    let (new, old) = (address(service), address(live));
+    let (new, old) = (service.text("/spec/clusterIP"), live.text("/spec/clusterIP"));
     let external = [service, live].iter().any(|object| object["spec"]["type"] == "ExternalName");
     if external || old.is_empty() || new == old {
         return Vec::new();
@@ -286,10 +271,9 @@ fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {
 
 fn quota_usage(service: &Value) -> ResourceAmounts {
     let spec = &service["spec"];
-    let ports = spec["ports"].as_array().map_or(0, Vec::len);
-    let ports = Amount::from_count(ports);
+    let ports = Amount::from_count(array_items(&spec["ports"]).count());
     let mut used = ResourceAmounts::from([("services".to_owned(), Amount::from_count(1))]);
-    if matches!(spec["type"].as_str(), Some("NodePort" | "LoadBalancer")) {
+    if has_node_ports(spec) {
         used.insert("services.nodeports".to_owned(), ports);
     }
     if spec["type"] == "LoadBalancer" {

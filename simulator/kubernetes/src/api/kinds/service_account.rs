@@ -2,13 +2,9 @@
 
 use std::borrow::Cow::Borrowed;
 
-use super::{Kind, array_items};
-use crate::{
-    api::{Resource, wire::table::age},
-    object::Meta,
-};
+use super::{Kind, age, array_items};
+use crate::{api::Resource, object::Meta};
 
-/// The built-in ServiceAccount resource.
 pub static SERVICE_ACCOUNTS: Resource = Resource::built_in(&Kind {
     id: "serviceaccounts",
     names: ["serviceaccounts", "serviceaccount", "ServiceAccount"],

@@ -5,22 +5,21 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, array_items, list_objects_mut, object_field_mut, pod, set_if_empty, warnings,
-    workload::{self, NON_NEGATIVE_MESSAGE},
+    Kind, age, array_items, check_not_negative, ensure_object, list_objects_mut, object_field_mut,
+    pod, set_if_empty, warnings, workload,
 };
 use crate::{
-    api::{Resource, StatusCause, metadata::ensure_object, names, wire::table::age},
+    api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-/// The built-in StatefulSet resource.
 pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
     id: "statefulsets.apps",
     names: ["statefulsets", "statefulset", "StatefulSet"],
     short_names: &[Borrowed("sts")],
     check_name: names::check_dns_label,
     default: set_defaults,
-    begin: |set| set["status"] = json!({"replicas": 0, "availableReplicas": 0}),
+    prepare_create: |set| set["status"] = json!({"replicas": 0, "availableReplicas": 0}),
     validate,
     validate_status: |set| validate_status(&set["status"]),
     validate_update,
@@ -78,7 +77,7 @@ fn validate(set: &Value) -> Vec<StatusCause> {
     let policy = spec["podManagementPolicy"].as_str().unwrap_or_default();
     if !["OrderedReady", "Parallel"].contains(&policy) {
         let why = "must be 'OrderedReady' or 'Parallel'";
-        causes.push(StatusCause::invalid("spec.podManagementPolicy", format!("{policy:?}"), why));
+        causes.push(StatusCause::invalid_text("spec.podManagementPolicy", policy, why));
     }
     let strategy = &spec["updateStrategy"];
     if !["RollingUpdate", "OnDelete"].contains(&strategy["type"].as_str().unwrap_or_default()) {
@@ -96,14 +95,12 @@ fn validate(set: &Value) -> Vec<StatusCause> {
             causes.push(StatusCause::unsupported(at, policy, &["Delete", "Retain"]));
         }
     }
-    workload::check_not_negative(spec, "replicas", &mut causes);
-    workload::check_not_negative(spec, "minReadySeconds", &mut causes);
-    if let Some(start) = spec["ordinals"]["start"].as_i64().filter(|start| *start < 0) {
-        causes.push(StatusCause::invalid("spec.ordinals.start", start, NON_NEGATIVE_MESSAGE));
-    }
+    check_not_negative(&spec["replicas"], "spec.replicas", &mut causes);
+    check_not_negative(&spec["minReadySeconds"], "spec.minReadySeconds", &mut causes);
+    check_not_negative(&spec["ordinals"]["start"], "spec.ordinals.start", &mut causes);
     let service = spec["serviceName"].as_str().unwrap_or_default();
-    if let Some(wrong) = names::check_dns_label(service).filter(|_| !service.is_empty()) {
-        causes.push(StatusCause::invalid("spec.serviceName", format!("{service:?}"), wrong));
+    if let Some(why) = names::check_dns_label(service).filter(|_| !service.is_empty()) {
+        causes.push(StatusCause::invalid_text("spec.serviceName", service, why));
     }
     workload::check_selector(spec, "empty selector is invalid for statefulset", &mut causes);
     workload::check_template(&spec_for_template_validation(spec), &mut causes);
@@ -127,13 +124,7 @@ fn check_rolling_update(strategy: &Value, causes: &mut Vec<StatusCause>) {
         let why = "only allowed for updateStrategy 'RollingUpdate'";
         causes.push(StatusCause::invalid(at, shown, why));
     }
-    if let Some(partition) = rolling["partition"].as_i64().filter(|it| *it < 0) {
-        causes.push(StatusCause::invalid(
-            format!("{at}.partition"),
-            partition,
-            NON_NEGATIVE_MESSAGE,
-        ));
-    }
+    check_not_negative(&rolling["partition"], &format!("{at}.partition"), causes);
 }
 
 /// Checks that no replica count is negative or exceeds `replicas`, and that `availableReplicas` does not exceed
@@ -143,12 +134,8 @@ fn validate_status(status: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     let counts =
         ["replicas", "readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas"];
-    for field in counts.into_iter().filter(|field| number(field) < 0) {
-        causes.push(StatusCause::invalid(
-            format!("status.{field}"),
-            number(field),
-            NON_NEGATIVE_MESSAGE,
-        ));
+    for field in counts {
+        check_not_negative(&status[field], &format!("status.{field}"), &mut causes);
     }
     for (field, limit) in [
         ("readyReplicas", "replicas"),
@@ -192,11 +179,11 @@ fn validate_update(set: &Value, live: &Value) -> Vec<StatusCause> {
     if fixed(set) == fixed(live) {
         return Vec::new();
     }
-    let (last, others) = MUTABLE_SPEC_FIELDS.split_last().expect("there are changeable fields");
-    let others: Vec<String> = others.iter().map(|field| format!("'{field}'")).collect();
+    let (last, rest) = MUTABLE_SPEC_FIELDS.split_last().expect("there are changeable fields");
+    let rest: Vec<String> = rest.iter().map(|field| format!("'{field}'")).collect();
     let why = format!(
         "updates to statefulset spec for fields other than {} and '{last}' are forbidden",
-        others.join(", ")
+        rest.join(", ")
     );
     vec![StatusCause::forbidden("spec", why)]
 }

@@ -5,17 +5,9 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, set_if_empty};
-use crate::{
-    api::{
-        Resource,
-        metadata::ensure_object,
-        wire::table::{age, text_or},
-    },
-    object::Meta,
-};
+use super::{Kind, age, ensure_object, set_if_empty, text_or};
+use crate::{api::Resource, object::Meta};
 
-/// The built-in StorageClass resource.
 pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
     id: "storageclasses.storage.k8s.io",
     api: ("storage.k8s.io", "v1"),

@@ -7,17 +7,12 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, array_items, set_if_empty};
+use super::{Kind, age, array_items, ensure_object, join_or, set_if_empty, text_or};
 use crate::{
-    api::{
-        Resource,
-        metadata::{self, ensure_object},
-        wire::table::{age, join_or, text_or},
-    },
-    object::Meta,
+    api::{Resource, jsonpath::plain_text},
+    object::{Meta, add_finalizer},
 };
 
-/// The built-in PersistentVolume resource.
 pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
     id: "persistentvolumes",
     names: ["persistentvolumes", "persistentvolume", "PersistentVolume"],
@@ -34,7 +29,7 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
         add_finalizer(volume, "kubernetes.io/pv-protection");
         Ok(())
     },
-    begin: |volume| volume["status"] = json!({"phase": "Pending"}),
+    prepare_create: |volume| volume["status"] = json!({"phase": "Pending"}),
     columns: &[
         ("Name", 0),
         ("Capacity", 0),
@@ -51,17 +46,6 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
     cells: table_cells,
     ..Kind::DEFAULTS
 });
-
-/// Adds `finalizer` to the object unless it is already present.
-pub(super) fn add_finalizer(object: &mut Value, finalizer: &str) {
-    if object.finalizers().contains(&finalizer) {
-        return;
-    }
-    let held = metadata::metadata_mut(object).entry("finalizers").or_insert_with(|| json!([]));
-    if let Value::Array(held) = held {
-        held.push(finalizer.into());
-    }
-}
 
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
     let spec = &volume["spec"];
@@ -91,11 +75,7 @@ pub(super) fn displayed_phase(object: &Value) -> &str {
 }
 
 pub(super) fn format_size(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        Value::Null => String::new(),
-        other => other.to_string(),
-    }
+    if value.is_null() { String::new() } else { plain_text(value) }
 }
 
 /// Formats access modes as kubectl abbreviates them, such as `RWO`.

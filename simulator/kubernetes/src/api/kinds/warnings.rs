@@ -17,13 +17,13 @@ use crate::{
 };
 
 pub(super) fn for_pod(pod: &Value) -> Vec<String> {
-    let wrong = names::check_dns_label(pod.name()).map(|why| {
+    let bad_name = names::check_dns_label(pod.name()).map(|why| {
         format!(
             "metadata.name: this is used in the Pod's hostname, which can result in surprising behavior; a DNS \
              label is recommended: [{why}]"
         )
     });
-    wrong.into_iter().chain(for_pod_spec(&pod["spec"], "spec")).collect()
+    bad_name.into_iter().chain(for_pod_spec(&pod["spec"], "spec")).collect()
 }
 
 pub(super) fn for_stateful_set(set: &Value) -> Vec<String> {
@@ -42,18 +42,18 @@ pub(super) fn for_stateful_set(set: &Value) -> Vec<String> {
 
 pub(super) fn for_claim(spec: &Value, at: &str) -> Vec<String> {
     let parts = ["requests", "limits"].into_iter();
-    let broken = parts.filter_map(|part| {
+    let warnings = parts.filter_map(|part| {
         let at = format!("{at}.resources.{part}[storage]");
         fractional_bytes_warning(&spec["resources"][part]["storage"], &at)
     });
-    broken.collect()
+    warnings.collect()
 }
 
 fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
     let text = amount.as_str()?;
-    let is_broken = parse_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
+    let is_fractional = parse_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
     let shown = Amount::parse(text)?;
-    is_broken
+    is_fractional
         .then(|| format!("{at}: fractional byte value \"{shown}\" is invalid, must be an integer"))
 }
 
@@ -74,8 +74,8 @@ fn for_pod_spec(spec: &Value, at: &str) -> Vec<String> {
         for resource in ["memory", "ephemeral-storage"] {
             for part in ["limits", "requests"] {
                 let at = format!("{at}.resources.{part}[{resource}]");
-                warnings
-                    .extend(fractional_bytes_warning(&container["resources"][part][resource], &at));
+                let amount = &container["resources"][part][resource];
+                warnings.extend(fractional_bytes_warning(amount, &at));
             }
         }
         warnings.extend(duplicate_env_warnings(container, at));

@@ -6,11 +6,12 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
-use super::{Kind, array_items, metadata_validation, pod};
-use crate::{
-    api::{StatusCause, wire::table::join_or},
-    selector::selects,
+use super::{
+    Kind, array_items, check_not_negative, join_or,
+    metadata_validation::{check_annotations, check_labels},
+    pod,
 };
+use crate::{api::StatusCause, selector::selects};
 
 pub(super) const KIND_DEFAULTS: Kind = Kind {
     api: ("apps", "v1"),
@@ -21,21 +22,13 @@ pub(super) const KIND_DEFAULTS: Kind = Kind {
     ..Kind::DEFAULTS
 };
 
-pub(super) const NON_NEGATIVE_MESSAGE: &str = "must be greater than or equal to 0";
-
 pub(super) fn validate(deployment: &Value) -> Vec<StatusCause> {
     let spec = &deployment["spec"];
     let mut causes = Vec::new();
-    check_not_negative(spec, "replicas", &mut causes);
+    check_not_negative(&spec["replicas"], "spec.replicas", &mut causes);
     check_selector(spec, "empty selector is invalid for deployment", &mut causes);
     check_template(spec, &mut causes);
     causes
-}
-
-pub(super) fn check_not_negative(spec: &Value, field: &str, causes: &mut Vec<StatusCause>) {
-    if let Some(value) = spec[field].as_i64().filter(|value| *value < 0) {
-        causes.push(StatusCause::invalid(format!("spec.{field}"), value, NON_NEGATIVE_MESSAGE));
-    }
 }
 
 pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusCause>) {
@@ -56,12 +49,8 @@ pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusC
 
 pub(super) fn check_template(spec: &Value, causes: &mut Vec<StatusCause>) {
     let meta = &spec["template"]["metadata"];
-    metadata_validation::check_labels(&meta["labels"], "spec.template.labels", causes);
-    metadata_validation::check_annotations(
-        &meta["annotations"],
-        "spec.template.annotations",
-        causes,
-    );
+    check_labels(&meta["labels"], "spec.template.labels", causes);
+    check_annotations(&meta["annotations"], "spec.template.annotations", causes);
     let template = &spec["template"]["spec"];
     causes.extend(pod::validation::validate(template, "spec.template.spec"));
     let policy = template["restartPolicy"].as_str().unwrap_or_default();
@@ -87,10 +76,9 @@ pub(super) fn ready_cell(object: &Value) -> String {
 /// Returns the "Containers" and "Images" table cells of a workload.
 pub(super) fn container_cells(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
-    ["name", "image"].map(|field| {
-        join_or(array_items(containers).filter_map(|container| container[field].as_str()), "")
-            .into()
-    })
+    let values =
+        |field: &'static str| array_items(containers).filter_map(move |it| it[field].as_str());
+    ["name", "image"].map(|field| join_or(values(field), "").into())
 }
 
 /// Returns a replica count as a table cell. A missing count is shown as 0.

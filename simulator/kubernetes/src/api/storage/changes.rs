@@ -17,18 +17,15 @@ pub struct ObjectChange {
     pub object: Arc<Value>,
     /// The object before the change.
     pub previous: Option<Arc<Value>>,
-    /// Whether the change deleted the object.
     pub deleted: bool,
 }
 
 impl ObjectChange {
-    /// Whether the changed object belongs to `resource`.
     #[must_use]
     pub fn is_for_resource(&self, resource: &Resource) -> bool {
         *self.resource == *resource.id
     }
 
-    /// The `id` of the object's resource.
     #[must_use]
     pub fn resource_id(&self) -> &str {
         &self.resource
@@ -41,27 +38,23 @@ impl ApiServer {
     #[must_use]
     pub fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
         if let Some(changes) = self.store.changes_since(revision) {
-            return changes
-                .map(|change| ObjectChange {
-                    resource: Arc::clone(&change.resource),
-                    object: Arc::clone(&change.object),
-                    previous: change.previous.clone(),
-                    deleted: change.verb == ChangeType::Deleted,
-                })
-                .collect();
+            let changes = changes.map(|change| ObjectChange {
+                resource: Arc::clone(&change.resource),
+                object: Arc::clone(&change.object),
+                previous: change.previous.clone(),
+                deleted: change.verb == ChangeType::Deleted,
+            });
+            return changes.collect();
         }
-        self.resources()
-            .iter()
-            .flat_map(|resource| {
-                let id: Arc<str> = Arc::from(resource.id.as_ref());
-                let listed = self.store.list(&resource.id, None);
-                listed.map(move |object| ObjectChange {
-                    resource: Arc::clone(&id),
-                    object: Arc::clone(object),
-                    previous: None,
-                    deleted: false,
-                })
+        let existing = self.registry.storage_resources().flat_map(|resource| {
+            let id: Arc<str> = Arc::from(resource.id.as_ref());
+            self.store.list(&resource.id, None).map(move |object| ObjectChange {
+                resource: Arc::clone(&id),
+                object: Arc::clone(object),
+                previous: None,
+                deleted: false,
             })
-            .collect()
+        });
+        existing.collect()
     }
 }

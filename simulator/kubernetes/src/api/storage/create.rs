@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 
 use super::{
     owners,
+    store::object_key,
     write::{WriteContext, WriteOutcome, check_size, check_type_meta},
 };
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause, kinds, metadata, names,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause, kinds, metadata, names,
         resource::{NAMESPACES, SERVICE_ACCOUNTS},
     },
     object::Meta,
@@ -44,7 +45,7 @@ impl ApiServer {
         writer: &WriteContext,
         r: &Resource,
         mut object: Value,
-    ) -> Result<WriteOutcome, ApiError> {
+    ) -> ApiResult<WriteOutcome> {
         check_type_meta(r, &mut object)?;
         let mut warnings = self.decode(writer, r, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
@@ -60,10 +61,10 @@ impl ApiServer {
         writer: &WriteContext,
         r: &Resource,
         mut object: Value,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         self.assign_name(r, &mut object);
         (r.rules.default)(&mut object);
-        let (namespace, name) = namespace_and_name(&object);
+        let (namespace, name) = object_key(&object);
         self.check_namespace(r, &namespace, &name)?;
         self.check_crd_not_terminating(r, &name)?;
         metadata::metadata_mut(&mut object).remove("deletionTimestamp");
@@ -72,24 +73,29 @@ impl ApiServer {
         }
         (r.rules.admit)(self, &mut object)?;
         kinds::prepare_for_create(r, &mut object);
-        let revision = object.resource_version().to_owned();
+        let resource_version = object.resource_version().to_owned();
         self.set_server_metadata(writer.now, r, &mut object);
         self.validate_and_allocate(r, &mut object)?;
         self.run_validating_admission(writer, r, &object, None)?;
         if let Some(live) = self.store.get(&r.id, &namespace, &name) {
-            let mut refusal = ApiError::already_exists(r, &name);
+            let mut error = ApiError::already_exists(r, &name);
             if live.is_terminating() {
-                refusal.message = format!("object is being deleted: {}", refusal.message);
+                error.message = format!("object is being deleted: {}", error.message);
             }
-            return Err(refusal);
+            return Err(error);
         }
-        if !matches!(revision.as_str(), "" | "0") {
+        if !matches!(resource_version.as_str(), "" | "0") {
             let why = "resourceVersion should not be set on objects to be created";
             return Err(ApiError::new(500, "", why));
         }
         check_size(writer, r, &object)?;
         let object = self.commit(writer, r, object);
-        self.create_default_service_account(writer, r, &name)?;
+        // A real controller creates a namespace's `default` ServiceAccount within milliseconds, and pods need it.
+        if r.id == NAMESPACES.id && !writer.dry_run {
+            let account = json!({"metadata": {"namespace": name, "name": "default"}});
+            let controller = WriteContext::new(writer.now, "kube-controller-manager");
+            self.create_as(&controller, &SERVICE_ACCOUNTS, account)?;
+        }
         Ok(object)
     }
 
@@ -126,8 +132,8 @@ impl ApiServer {
         }
     }
 
-    fn validate_and_allocate(&mut self, r: &Resource, object: &mut Value) -> Result<(), ApiError> {
-        let mut causes = check_name(r, object);
+    fn validate_and_allocate(&mut self, r: &Resource, object: &mut Value) -> ApiResult<()> {
+        let mut causes = Vec::from_iter(check_name(r, object));
         causes.extend(kinds::validate(r, object));
         causes.extend(self.validate_custom(r, object, None));
         if causes.is_empty() {
@@ -138,36 +144,12 @@ impl ApiServer {
         }
         Err(ApiError::invalid(r, object.name(), &causes))
     }
-
-    /// Creates the `default` ServiceAccount of a new namespace. A real controller does this within milliseconds, and
-    /// pods cannot be created without it.
-    fn create_default_service_account(
-        &mut self,
-        writer: &WriteContext,
-        r: &Resource,
-        name: &str,
-    ) -> Result<(), ApiError> {
-        if r.id != NAMESPACES.id || writer.dry_run {
-            return Ok(());
-        }
-        let account = json!({"metadata": {"namespace": name, "name": "default"}});
-        let controller = WriteContext::new(writer.now, "kube-controller-manager");
-        self.create_as(&controller, &SERVICE_ACCOUNTS, account).map(drop)
-    }
 }
 
-fn namespace_and_name(object: &Value) -> (String, String) {
-    (object.namespace().to_owned(), object.name().to_owned())
-}
-
-fn check_name(r: &Resource, object: &Value) -> Vec<StatusCause> {
-    let name = object.name();
-    let mut causes = Vec::new();
+fn check_name(r: &Resource, object: &Value) -> Option<StatusCause> {
+    let (at, name) = ("metadata.name", object.name());
     if name.is_empty() {
-        let why = "name or generateName is required";
-        causes.push(StatusCause::required("metadata.name", why));
-    } else if let Some(wrong) = (r.rules.check_name)(name) {
-        causes.push(StatusCause::invalid("metadata.name", format!("{name:?}"), wrong));
+        return Some(StatusCause::required(at, "name or generateName is required"));
     }
-    causes
+    (r.rules.check_name)(name).map(|why| StatusCause::invalid_text(at, name, why))
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::write::WriteContext;
 use crate::api::{
-    ApiError, ApiServer, Resource, metadata,
+    ApiError, ApiResult, ApiServer, Resource, metadata,
     types::{
         TypeTable,
         decode::{decode, decode_metadata},
@@ -21,12 +21,9 @@ impl ApiServer {
         writer: &WriteContext,
         r: &Resource,
         object: &mut Value,
-    ) -> Result<Vec<String>, ApiError> {
-        let types = TypeTable::built_in();
-        let decoded = match (
-            self.registry.custom_version(r),
-            types.type_of_kind(&r.api_version(), &r.kind),
-        ) {
+    ) -> ApiResult<Vec<String>> {
+        let go_type = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind);
+        let decoded = match (self.registry.custom_version(r), go_type) {
             (Some(version), _) => {
                 metadata::metadata_mut(object);
                 decode_metadata(object).map(|mut unknown| {
@@ -38,35 +35,29 @@ impl ApiServer {
             (None, Some(of)) => decode(object, of),
             (None, None) => Ok(Vec::new()),
         };
-        let unknown = decoded.map_err(|mismatch| {
-            ApiError::bad_request(decode_error_message(r, &mismatch.to_string()))
-        })?;
-        let below_unknown = |path: &&String| {
-            let within = |unknown: &String| {
-                path.strip_prefix(unknown.as_str())
-                    .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
-            };
-            unknown.iter().any(within)
+        let unknown = decoded.map_err(|error| decode_error(r, &error.to_string()))?;
+        let below_unknown = |path: &str| {
+            let mut rests =
+                unknown.iter().filter_map(|unknown| path.strip_prefix(unknown.as_str()));
+            rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
         };
-        let duplicates = writer
-            .duplicates
-            .iter()
-            .filter(|path| !below_unknown(path))
-            .map(|path| format!("duplicate field {path:?}"));
-        let told = unknown.iter().map(|path| format!("unknown field {path:?}"));
-        let noticed: Vec<String> = duplicates.chain(told).collect();
+        let duplicates = writer.duplicates.iter().filter(|path| !below_unknown(path));
+        let duplicates = duplicates.map(|path| format!("duplicate field {path:?}"));
+        let unknown_fields = unknown.iter().map(|path| format!("unknown field {path:?}"));
+        let warnings: Vec<String> = duplicates.chain(unknown_fields).collect();
         match writer.validation {
             FieldValidation::Ignore => Ok(Vec::new()),
-            FieldValidation::Warn => Ok(noticed),
-            FieldValidation::Strict if noticed.is_empty() => Ok(noticed),
+            FieldValidation::Warn => Ok(warnings),
+            FieldValidation::Strict if warnings.is_empty() => Ok(warnings),
             FieldValidation::Strict => {
-                let why = format!("strict decoding error: {}", noticed.join(", "));
-                Err(ApiError::bad_request(decode_error_message(r, &why)))
+                Err(decode_error(r, &format!("strict decoding error: {}", warnings.join(", "))))
             }
         }
     }
 }
 
-fn decode_error_message(r: &Resource, why: &str) -> String {
-    format!("{} in version {:?} cannot be handled as a {}: {why}", r.kind, r.version, r.kind)
+fn decode_error(r: &Resource, why: &str) -> ApiError {
+    let Resource { kind, version, .. } = r;
+    let message = format!("{kind} in version {version:?} cannot be handled as a {kind}: {why}");
+    ApiError::bad_request(message)
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{update::can_be_removed, write::WriteContext};
 use crate::{
-    api::{ApiError, ApiServer, Resource, metadata},
+    api::{ApiError, ApiResult, ApiServer, Resource, metadata},
     object::Meta,
 };
 
@@ -25,12 +25,10 @@ pub enum Propagation {
     Orphan,
 }
 
-/// The options of a delete request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeleteOptions {
     /// Overrides the pod's `terminationGracePeriodSeconds`. 0 deletes the pod immediately.
     pub grace_period_seconds: Option<i64>,
-    /// The propagation policy for the object's dependents.
     pub propagation: Option<Propagation>,
     /// Precondition: the object must have this UID.
     pub uid: Option<String>,
@@ -41,7 +39,6 @@ pub struct DeleteOptions {
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";
 
-/// The result of a successful delete request.
 pub(crate) enum DeleteOutcome {
     /// The object was removed from storage.
     Gone(Arc<Value>),
@@ -75,19 +72,15 @@ impl ApiServer {
         r: &Resource,
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
-    ) -> Result<DeleteOutcome, ApiError> {
-        let live = self
-            .store
-            .get(&r.id, namespace, name)
-            .cloned()
-            .ok_or_else(|| ApiError::not_found(r, name))?;
+    ) -> ApiResult<DeleteOutcome> {
+        let live = Arc::clone(self.stored(r, namespace, name)?);
         check_preconditions(r, &live, options)?;
-        if r.rules.indispensable.contains(&name) {
+        if r.rules.undeletable.contains(&name) {
             return Err(ApiError::forbidden(r, name, "this namespace may not be deleted"));
         }
         let mut object = (*live).clone();
         set_propagation_finalizer(&mut object, options.propagation);
-        mark_for_deletion(writer.now, r, &mut object, &live, options);
+        mark_for_deletion(writer.now, r, &mut object, options.grace_period_seconds);
         let finished = can_be_removed(r, &object);
         // An object that is removed immediately is not marked first. Pods are the exception: their grace period is
         // always written.
@@ -108,21 +101,21 @@ pub(crate) fn check_preconditions(
     r: &Resource,
     live: &Value,
     options: &DeleteOptions,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let name = live.name();
     // A real server names the kind here, not the resource.
     let named = Resource { plural: r.kind.clone(), ..r.clone() };
-    if let Some(wanted) = options.uid.as_ref().filter(|uid| *uid != live.uid()) {
+    if let Some(expected) = options.uid.as_ref().filter(|uid| *uid != live.uid()) {
         let why = format!(
-            "the UID in the precondition ({wanted}) does not match the UID in record ({}). The object might have been deleted and then recreated",
+            "the UID in the precondition ({expected}) does not match the UID in record ({}). The object might have been deleted and then recreated",
             live.uid()
         );
         return Err(ApiError::conflict(&named, name, why));
     }
-    let revision = live.resource_version();
-    if let Some(wanted) = options.resource_version.as_ref().filter(|wanted| *wanted != revision) {
+    let version = live.resource_version();
+    if let Some(expected) = options.resource_version.as_ref().filter(|it| *it != version) {
         let why = format!(
-            "the ResourceVersion in the precondition ({wanted}) does not match the ResourceVersion in record ({revision}). The object might have been modified"
+            "the ResourceVersion in the precondition ({expected}) does not match the ResourceVersion in record ({version}). The object might have been modified"
         );
         return Err(ApiError::conflict(&named, name, why));
     }
@@ -135,35 +128,24 @@ fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation
     let Some(propagation) = propagation else {
         return;
     };
-    let mut kept: Vec<Value> = object
-        .finalizers()
-        .into_iter()
-        .filter(|finalizer| ![FOREGROUND_FINALIZER, ORPHAN_FINALIZER].contains(finalizer))
-        .map(Value::from)
-        .collect();
+    let mut kept = object.finalizers();
+    kept.retain(|finalizer| ![FOREGROUND_FINALIZER, ORPHAN_FINALIZER].contains(finalizer));
     match propagation {
-        Propagation::Foreground => kept.push(FOREGROUND_FINALIZER.into()),
-        Propagation::Orphan => kept.push(ORPHAN_FINALIZER.into()),
+        Propagation::Foreground => kept.push(FOREGROUND_FINALIZER),
+        Propagation::Orphan => kept.push(ORPHAN_FINALIZER),
         Propagation::Background => {}
     }
-    let kept = (!kept.is_empty()).then(|| kept.into());
+    let kept = (!kept.is_empty()).then(|| Value::from(kept));
     metadata::set_or_remove(metadata::metadata_mut(object), "finalizers", kept);
 }
 
 /// Sets `deletionTimestamp` and the grace period, or shortens them if the object is already terminating.
-fn mark_for_deletion(
-    now: Timestamp,
-    r: &Resource,
-    object: &mut Value,
-    live: &Value,
-    options: &DeleteOptions,
-) {
-    if live.is_terminating() {
-        shorten_grace_period(now, object, options.grace_period_seconds);
-        return;
+fn mark_for_deletion(now: Timestamp, r: &Resource, object: &mut Value, requested: Option<i64>) {
+    if object.is_terminating() {
+        return shorten_grace_period(now, object, requested);
     }
-    let grace = r.rules.grace.map_or(0, |grace| grace(live, options.grace_period_seconds));
-    let generation = live.generation();
+    let grace = r.rules.grace.map_or(0, |grace| grace(object, requested));
+    let generation = object.generation();
     let metadata = metadata::metadata_mut(object);
     let end = now + SignedDuration::from_secs(grace);
     metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
@@ -179,24 +161,24 @@ fn mark_for_deletion(
 
 /// Shortens the grace period of a terminating object. A request for an equal or longer period has no effect
 /// (`BeforeDelete` in the API server's registry).
-fn shorten_grace_period(now: Timestamp, object: &mut Value, asked: Option<i64>) {
+fn shorten_grace_period(now: Timestamp, object: &mut Value, requested: Option<i64>) {
     let metadata = &object["metadata"];
     let given = metadata["deletionGracePeriodSeconds"].as_i64();
     let end = metadata["deletionTimestamp"].as_str();
     let end = end.and_then(|end| end.parse::<Timestamp>().ok());
-    let (Some(given), Some(asked), Some(end)) = (given, asked, end) else {
+    let (Some(given), Some(requested), Some(end)) = (given, requested, end) else {
         return;
     };
-    let mut asked = if asked < 0 { 1 } else { asked };
-    if asked >= given {
+    let mut requested = if requested < 0 { 1 } else { requested };
+    if requested >= given {
         return;
     }
-    let mut end = end - SignedDuration::from_secs(given - asked);
+    let mut end = end - SignedDuration::from_secs(given - requested);
     if end < now {
         end = now;
-        asked = asked.min(1);
+        requested = requested.min(1);
     }
     let metadata = metadata::metadata_mut(object);
     metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
-    metadata.insert("deletionGracePeriodSeconds".into(), asked.into());
+    metadata.insert("deletionGracePeriodSeconds".into(), requested.into());
 }

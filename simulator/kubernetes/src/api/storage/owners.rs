@@ -6,25 +6,22 @@ use super::write::WriteContext;
 
 /// Removes duplicate entries from `ownerReferences`, and returns a warning if there were any.
 pub(crate) fn dedup_owner_references(writer: &WriteContext, object: &mut Value) -> Option<String> {
-    let owners = object["metadata"].get_mut("ownerReferences")?;
-    let Value::Array(owners) = owners else {
-        return None;
-    };
-    let (mut kept, mut doubled) = (Vec::with_capacity(owners.len()), Vec::new());
+    let owners = object["metadata"].get_mut("ownerReferences")?.as_array_mut()?;
+    let (mut kept, mut duplicates) = (Vec::with_capacity(owners.len()), Vec::new());
     for owner in owners.drain(..) {
         if kept.contains(&owner) {
-            doubled.push(owner["uid"].as_str().unwrap_or_default().to_owned());
+            duplicates.push(owner["uid"].as_str().unwrap_or_default().to_owned());
         } else {
             kept.push(owner);
         }
     }
     *owners = kept;
-    if doubled.is_empty() {
+    if duplicates.is_empty() {
         return None;
     }
     let when = if writer.patches { " after mutating admission happens" } else { "" };
     Some(format!(
         ".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: {}",
-        doubled.join(", ")
+        duplicates.join(", ")
     ))
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::write::WriteContext;
 use crate::{
-    api::{ApiError, ApiServer, Resource, resource::is_built_in, wire::json::type_name},
+    api::{ApiError, ApiResult, ApiServer, Resource, resource::is_built_in, wire::json::type_name},
     schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema},
 };
 
@@ -23,7 +23,7 @@ const CUSTOM_RESOURCE_PATCH_TYPES: &str =
     "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml";
 
 impl PatchKind {
-    pub(crate) fn from_media_type(r: &Resource, media_type: &str) -> Result<Self, ApiError> {
+    pub(crate) fn from_media_type(r: &Resource, media_type: &str) -> ApiResult<Self> {
         let built_in = is_built_in(r);
         match media_type {
             "application/json-patch+json" => Ok(Self::Json),
@@ -33,8 +33,8 @@ impl PatchKind {
             // For built-in kinds the HTTP router rejects the request, so the error does not list the accepted types.
             _ if built_in => {
                 let message = "415: Unsupported Media Type";
-                let refusal = ApiError::new(415, "UnsupportedMediaType", message);
-                Err(refusal.with_details(json!({})))
+                let error = ApiError::new(415, "UnsupportedMediaType", message);
+                Err(error.with_details(json!({})))
             }
             _ => Err(ApiError::unsupported_media_type(CUSTOM_RESOURCE_PATCH_TYPES)),
         }
@@ -75,7 +75,7 @@ impl ApiServer {
         live: Option<&Value>,
         applied: &Value,
         force: bool,
-    ) -> Result<Value, ApiError> {
+    ) -> ApiResult<Value> {
         let manager = field_manager_for(writer, r, subresource);
         server_side_apply(live, applied, &manager, force, &self.merge_schema(r))
     }
@@ -87,7 +87,7 @@ impl ApiServer {
         kind: PatchKind,
         live: &Value,
         patch: &Value,
-    ) -> Result<Value, ApiError> {
+    ) -> ApiResult<Value> {
         if kind != PatchKind::Json && !patch.is_object() {
             return Err(ApiError::bad_request(format!(
                 "error decoding patch: json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
@@ -101,7 +101,7 @@ impl ApiServer {
             }
             PatchKind::Merge | PatchKind::Apply => Ok(schema::merge_patch(live, patch)),
         };
-        patched.map_err(|wrong| match wrong {
+        patched.map_err(|error| match error {
             PatchError::Malformed(message) => ApiError::bad_request(message),
             PatchError::Unprocessable(message) => {
                 ApiError::new(422, "Invalid", message).with_details(json!({}))
@@ -118,11 +118,11 @@ pub(crate) fn server_side_apply(
     manager: &Manager,
     force: bool,
     shape: &TypeSchema,
-) -> Result<Value, ApiError> {
-    schema::apply(live, applied, manager, force, shape).map_err(|wrong| match wrong {
-        ApplyError::Conflicts(ref conflicts) => field_conflict_error(wrong.to_string(), conflicts),
-        ApplyError::Type(_) => ApiError::new(500, "", wrong.to_string()),
-        ApplyError::ManagedFields => ApiError::bad_request(wrong.to_string()),
+) -> ApiResult<Value> {
+    schema::apply(live, applied, manager, force, shape).map_err(|error| match error {
+        ApplyError::Conflicts(ref conflicts) => field_conflict_error(error.to_string(), conflicts),
+        ApplyError::Type(_) => ApiError::new(500, "", error.to_string()),
+        ApplyError::ManagedFields => ApiError::bad_request(error.to_string()),
     })
 }
 
@@ -136,15 +136,10 @@ pub(crate) fn field_manager_for(writer: &WriteContext, r: &Resource, subresource
 }
 
 fn field_conflict_error(message: String, conflicts: &[Conflict]) -> ApiError {
-    let causes: Vec<Value> = conflicts
-        .iter()
-        .map(|conflict| {
-            json!({
-                "reason": "FieldManagerConflict",
-                "message": format!("conflict with {}", conflict.manager),
-                "field": conflict.field,
-            })
-        })
-        .collect();
+    let cause = |Conflict { manager, field }: &Conflict| {
+        let message = format!("conflict with {manager}");
+        json!({"reason": "FieldManagerConflict", "message": message, "field": field})
+    };
+    let causes: Vec<Value> = conflicts.iter().map(cause).collect();
     ApiError::new(409, "Conflict", message).with_details(json!({"causes": causes}))
 }

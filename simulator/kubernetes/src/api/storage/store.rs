@@ -14,6 +14,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::watch_cache::WatchCacheWindow;
+use crate::object::Meta;
 
 type ObjectsByName = BTreeMap<String, Arc<Value>>;
 type Collection = BTreeMap<String, ObjectsByName>;
@@ -61,9 +62,7 @@ pub(crate) struct Change {
 /// How often an object of one name was created and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChurnCount {
-    /// The number of times the object was created.
     pub created: u64,
-    /// The number of times the object was deleted.
     pub deleted: u64,
 }
 
@@ -79,7 +78,7 @@ pub(crate) struct Store {
     last_compaction: Option<Timestamp>,
     /// Writes of Event objects, oldest first, used to expire them.
     events: VecDeque<Arc<Change>>,
-    lives: BTreeMap<String, ChurnCount>,
+    churn: BTreeMap<String, ChurnCount>,
     /// The watch cache window of each resource.
     windows: BTreeMap<Arc<str>, WatchCacheWindow>,
     wake: watch::Sender<u64>,
@@ -94,7 +93,7 @@ impl Store {
             compacted: 1,
             last_compaction: None,
             events: VecDeque::new(),
-            lives: BTreeMap::new(),
+            churn: BTreeMap::new(),
             windows: BTreeMap::new(),
             wake: watch::channel(1).0,
         }
@@ -109,7 +108,7 @@ impl Store {
             compacted: self.compacted,
             last_compaction: self.last_compaction,
             events: self.events.clone(),
-            lives: self.lives.clone(),
+            churn: self.churn.clone(),
             windows: self.windows.clone(),
             wake: watch::channel(self.revision).0,
         }
@@ -117,7 +116,7 @@ impl Store {
 
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`.
     pub(crate) fn churn_counts(&self) -> &BTreeMap<String, ChurnCount> {
-        &self.lives
+        &self.churn
     }
 
     pub(crate) fn revision(&self) -> u64 {
@@ -143,11 +142,9 @@ impl Store {
         resource: &str,
         namespace: Option<&'a str>,
     ) -> impl Iterator<Item = &'a Arc<Value>> + use<'a> {
-        self.collections
-            .get(resource)
-            .into_iter()
-            .flatten()
-            .filter(move |(name, _)| namespace.is_none_or(|wanted| wanted == name.as_str()))
+        let namespaces = self.collections.get(resource).into_iter().flatten();
+        namespaces
+            .filter(move |(name, _)| namespace.is_none_or(|only| only == name.as_str()))
             .flat_map(|(_, names)| names.values())
     }
 
@@ -158,13 +155,9 @@ impl Store {
         let (namespace, name) = object_key(&object);
         let object = Arc::new(object);
         let resource = self.intern(resource);
-        let previous = self
-            .collections
-            .entry(Arc::clone(&resource))
-            .or_default()
-            .entry(namespace.clone())
-            .or_default()
-            .insert(name.clone(), Arc::clone(&object));
+        let collection = self.collections.entry(Arc::clone(&resource)).or_default();
+        let names = collection.entry(namespace.clone()).or_default();
+        let previous = names.insert(name.clone(), Arc::clone(&object));
         let verb = if previous.is_some() { ChangeType::Modified } else { ChangeType::Added };
         self.record_change(Change {
             revision: self.revision,
@@ -191,9 +184,7 @@ impl Store {
             let Some(written) = self.events.pop_front() else {
                 return;
             };
-            let collection = self.collections.get(&*written.resource);
-            let names = collection.and_then(|it| it.get(&written.namespace));
-            let stored = names.and_then(|it| it.get(&written.name));
+            let stored = self.get(&written.resource, &written.namespace, &written.name);
             // An Event that has been rewritten since has a later entry in the queue.
             if stored.is_some_and(|stored| Arc::ptr_eq(stored, &written.object)) {
                 let last = (*written.object).clone();
@@ -259,7 +250,7 @@ impl Store {
             .collect();
         let undone: Vec<&Arc<Change>> = self.changes_since(revision)?.collect();
         for change in undone.into_iter().rev() {
-            let elsewhere = namespace.is_some_and(|wanted| wanted != change.namespace);
+            let elsewhere = namespace.is_some_and(|only| only != change.namespace);
             if &*change.resource != resource || elsewhere {
                 continue;
             }
@@ -289,13 +280,10 @@ impl Store {
             window.or_default().add(change.revision, now);
         }
         self.history.push_back(Arc::new(change));
-        let due = self
-            .last_compaction
-            .is_none_or(|at| now.duration_since(at) >= HISTORY_RETENTION_PERIOD);
-        if due {
+        let age = |at: Timestamp| now.duration_since(at);
+        if self.last_compaction.is_none_or(|at| age(at) >= HISTORY_RETENTION_PERIOD) {
             self.last_compaction = Some(now);
-            let old =
-                |change: &&Arc<Change>| now.duration_since(change.at) > HISTORY_RETENTION_PERIOD;
+            let old = |change: &&Arc<Change>| age(change.at) > HISTORY_RETENTION_PERIOD;
             if let Some(last) = self.history.iter().take_while(old).last() {
                 self.compact(last.revision);
             }
@@ -308,10 +296,10 @@ impl Store {
             return;
         }
         let name = format!("{} {}/{}", change.resource, change.namespace, change.name);
-        let lives = self.lives.entry(name).or_default();
+        let churn = self.churn.entry(name).or_default();
         match change.verb {
-            ChangeType::Deleted => lives.deleted += 1,
-            ChangeType::Added | ChangeType::Modified => lives.created += 1,
+            ChangeType::Deleted => churn.deleted += 1,
+            ChangeType::Added | ChangeType::Modified => churn.created += 1,
         }
     }
 
@@ -323,9 +311,9 @@ impl Store {
     }
 }
 
-fn object_key(object: &Value) -> (String, String) {
-    let field = |name: &str| object["metadata"][name].as_str().unwrap_or_default().to_owned();
-    (field("namespace"), field("name"))
+/// Returns an object's namespace and name.
+pub(crate) fn object_key(object: &Value) -> (String, String) {
+    (object.namespace().to_owned(), object.name().to_owned())
 }
 
 #[cfg(test)]
@@ -354,10 +342,7 @@ mod tests {
         store.put(at(4), "others", object("d", 1));
 
         let listed = store.list_at("things", Some("ns"), then).unwrap();
-        let seen: Vec<_> = listed
-            .iter()
-            .map(|object| (object["metadata"]["name"].as_str().unwrap(), object["value"].as_u64()))
-            .collect();
+        let seen: Vec<_> = listed.iter().map(|it| (it.name(), it["value"].as_u64())).collect();
         assert_eq!(seen, [("a", Some(1)), ("b", Some(1))]);
     }
 

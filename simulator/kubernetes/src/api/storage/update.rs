@@ -9,12 +9,12 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    conversion, owners,
+    owners,
     write::{WriteContext, WriteOutcome, check_size, check_type_meta},
 };
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause, kinds,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause, kinds,
         metadata::{self, set_or_remove},
         resource::is_built_in,
     },
@@ -57,13 +57,9 @@ impl ApiServer {
         r: &Resource,
         subresource: &str,
         mut object: Value,
-    ) -> Result<WriteOutcome, ApiError> {
+    ) -> ApiResult<WriteOutcome> {
         check_type_meta(r, &mut object)?;
-        let name = object.name().to_owned();
-        let live = self
-            .store
-            .get(&r.id, object.namespace(), &name)
-            .ok_or_else(|| ApiError::not_found(r, &name))?;
+        let live = self.stored(r, object.namespace(), object.name())?;
         let live = self.registry.to_served_version(r, live);
         let mut warnings = self.decode(writer, r, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
@@ -78,7 +74,7 @@ impl ApiServer {
         subresource: &str,
         mut object: Value,
         live: &Arc<Value>,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         (r.rules.default)(&mut object);
         check_preconditions(writer, r, live, &object)?;
         kinds::prepare_for_update(r, subresource, &mut object, live)?;
@@ -103,8 +99,8 @@ impl ApiServer {
             self.run_validating_admission(writer, r, &object, Some(live))?;
         }
         // Binding a pod to a node does not increment its generation.
-        let wants = r.generation && subresource != "binding";
-        if wants && kinds::desired_state_changed(r, &object, live) {
+        let counted = r.generation && subresource != "binding";
+        if counted && kinds::desired_state_changed(r, &object, live) {
             let next = live.generation() + 1;
             metadata::metadata_mut(&mut object).insert("generation".into(), next.into());
         }
@@ -125,10 +121,10 @@ impl ApiServer {
         fixed: Vec<StatusCause>,
         object: &Value,
         live: &Value,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         // kube-apiserver runs this validation twice and reports each error twice.
         let mut causes = [fixed.clone(), fixed].concat();
-        if matches!(subresource, "") {
+        if subresource.is_empty() {
             causes.extend(kinds::validate(r, object));
             causes.extend((r.rules.validate_update)(object, live));
         }
@@ -164,16 +160,8 @@ impl ApiServer {
     /// Whether `shown` equals the stored object. It may differ if the object was stored under an earlier version of its
     /// CRD.
     fn matches_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
-        let place = (shown.namespace(), shown.name());
-        self.store.get(&r.id, place.0, place.1).is_some_and(|stored| {
-            let inward = || {
-                conversion::to_storage_version(
-                    r,
-                    &self.registry.storage_version(r),
-                    (**shown).clone(),
-                )
-            };
-            Arc::ptr_eq(stored, shown) || **stored == inward()
+        self.store.get(&r.id, shown.namespace(), shown.name()).is_some_and(|stored| {
+            Arc::ptr_eq(stored, shown) || **stored == self.to_stored(r, (**shown).clone())
         })
     }
 }
@@ -192,7 +180,7 @@ fn check_preconditions(
     r: &Resource,
     live: &Value,
     object: &Value,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     // For a patch, a different UID is reported later as a change to an immutable field.
     if !writer.patches {
         check_uid(r, object, live.uid())?;
@@ -209,7 +197,7 @@ fn check_preconditions(
 }
 
 /// Checks that the object's UID, if set, equals `stored`, which is empty if no such object exists.
-pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> Result<(), ApiError> {
+pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored {
         return Ok(());
@@ -218,13 +206,13 @@ pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> Result<()
         "" => String::new(),
         namespace => format!("/{namespace}"),
     };
-    let folder = match r.rules.folder {
-        folder if !folder.is_empty() => folder.to_owned(),
+    let prefix = match r.rules.etcd_prefix {
+        prefix if !prefix.is_empty() => prefix.to_owned(),
         _ if is_built_in(r) => r.plural.to_string(),
         _ => format!("{}/{}", r.group, r.plural),
     };
     let why = format!(
-        "StorageError: invalid object, Code: 4, Key: /registry/{folder}{namespace}/{name}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {stored}"
+        "StorageError: invalid object, Code: 4, Key: /registry/{prefix}{namespace}/{name}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {stored}"
     );
     Err(ApiError::conflict(r, name, why))
 }
@@ -245,12 +233,9 @@ fn check_immutable_metadata(object: &Value, live: &Value) -> Vec<StatusCause> {
     // A terminating object's `deletionTimestamp` may have changed since the client read it, so it is not compared.
     let end = (!live.is_terminating()).then_some("deletionTimestamp");
     let fields = ["uid"].into_iter().chain(end).chain(["deletionGracePeriodSeconds"]);
-    fields
-        .filter_map(|field| Some((field, differs(field)?)))
-        .map(|(field, given)| {
-            StatusCause::invalid(format!("metadata.{field}"), given, "field is immutable")
-        })
-        .collect()
+    let why = "field is immutable";
+    let cause = |it: &str| Some(StatusCause::invalid(format!("metadata.{it}"), differs(it)?, why));
+    fields.filter_map(cause).collect()
 }
 
 fn restore_server_metadata(object: &mut Value, live: &Value) {

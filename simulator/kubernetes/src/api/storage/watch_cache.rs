@@ -18,46 +18,44 @@ const EVENT_FRESH_PERIOD: SignedDuration = SignedDuration::from_secs(75);
 /// The revisions in the watch cache of one resource, oldest first.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchCacheWindow {
-    room: usize,
+    capacity: usize,
     changes: VecDeque<(u64, Timestamp)>,
     /// Whether any change has been evicted.
-    forgets: bool,
+    has_evicted: bool,
 }
 
 impl Default for WatchCacheWindow {
     fn default() -> Self {
-        Self { room: MIN_CAPACITY, changes: VecDeque::new(), forgets: false }
+        Self { capacity: MIN_CAPACITY, changes: VecDeque::new(), has_evicted: false }
     }
 }
 
 impl WatchCacheWindow {
     /// Records a change, and evicts the oldest ones if the cache is full.
     pub(crate) fn add(&mut self, revision: u64, at: Timestamp) {
-        if self.changes.len() == self.room {
+        if self.changes.len() == self.capacity {
             self.resize(at);
         }
-        while self.changes.len() >= self.room {
+        while self.changes.len() >= self.capacity {
             self.changes.pop_front();
-            self.forgets = true;
+            self.has_evicted = true;
         }
         self.changes.push_back((revision, at));
     }
 
     fn resize(&mut self, now: Timestamp) {
-        let age = |index: usize| {
-            let change = self.changes.get(index);
-            change.map(|(_, at)| now.duration_since(*at))
-        };
+        let age = |index: usize| self.changes.get(index).map(|(_, at)| now.duration_since(*at));
+        let newest_quarter = self.capacity - self.capacity / 4;
         if age(0).is_some_and(|age| age < EVENT_FRESH_PERIOD) {
-            self.room = (self.room * 2).min(MAX_CAPACITY);
-        } else if age(self.room - self.room / 4).is_some_and(|age| age > EVENT_FRESH_PERIOD) {
-            self.room = (self.room / 2).max(MIN_CAPACITY);
+            self.capacity = (self.capacity * 2).min(MAX_CAPACITY);
+        } else if age(newest_quarter).is_some_and(|age| age > EVENT_FRESH_PERIOD) {
+            self.capacity = (self.capacity / 2).max(MIN_CAPACITY);
         }
     }
 
     /// Returns the revision after which all changes are still cached.
     pub(crate) fn oldest_watchable_revision(&self) -> u64 {
-        let oldest = self.changes.front().filter(|_| self.forgets);
+        let oldest = self.changes.front().filter(|_| self.has_evicted);
         oldest.map_or(0, |(revision, _)| revision - 1)
     }
 }

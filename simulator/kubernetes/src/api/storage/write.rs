@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::conversion;
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause,
         metadata::ensure_object,
         resource::{
             BUILT_INS, CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS, NAMESPACES, is_built_in,
@@ -58,11 +58,7 @@ impl<'a> WriteContext<'a> {
 }
 
 /// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds have their own limits.
-pub(crate) fn check_size(
-    writer: &WriteContext,
-    r: &Resource,
-    object: &Value,
-) -> Result<(), ApiError> {
+pub(crate) fn check_size(writer: &WriteContext, r: &Resource, object: &Value) -> ApiResult<()> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
     let measured = writer.size >= MIN_SIZE_CHECK_BYTES && !is_built_in(r);
     if measured && encode_json(object).len() > MAX_STORED_BYTES {
@@ -83,15 +79,20 @@ impl WriteOutcome {
     pub(crate) fn from_result(
         result: Result<Arc<Value>, ApiError>,
         warnings: Vec<String>,
-    ) -> Result<Self, ApiError> {
+    ) -> ApiResult<Self> {
         match result {
             Ok(object) => Ok(Self { object, warnings }),
-            Err(refusal) => Err(refusal.with_warnings(warnings)),
+            Err(error) => Err(error.with_warnings(warnings)),
         }
     }
 }
 
 impl ApiServer {
+    /// Converts an object of resource `r` to its storage version.
+    pub(super) fn to_stored(&self, r: &Resource, object: Value) -> Value {
+        conversion::to_storage_version(r, &self.registry.storage_version(r), object)
+    }
+
     /// Stores the object, unless this is a dry run.
     pub(crate) fn commit(
         &mut self,
@@ -102,7 +103,7 @@ impl ApiServer {
         if writer.dry_run {
             return Arc::new(object);
         }
-        let object = conversion::to_storage_version(r, &self.registry.storage_version(r), object);
+        let object = self.to_stored(r, object);
         let stored = self.store.put(writer.now, &r.id, object);
         if r.id == DEFINITIONS.id {
             self.register_crd(writer.now, &stored);
@@ -116,12 +117,12 @@ impl ApiServer {
             return Arc::new(last);
         }
         let name = last.name().to_owned();
-        let last = conversion::to_storage_version(r, &self.registry.storage_version(r), last);
+        let last = self.to_stored(r, last);
         let fallback = Arc::new(last.clone());
         let removed = self.store.remove(writer.now, &r.id, last).unwrap_or(fallback);
         if r.id == DEFINITIONS.id {
             self.registry.remove(&name);
-            self.agenda.enqueue(writer.now, &name);
+            self.crd_queue.enqueue(writer.now, &name);
         }
         removed
     }
@@ -132,36 +133,28 @@ impl ApiServer {
         r: &Resource,
         namespace: &str,
         name: &str,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         if !r.namespaced {
             return Ok(());
         }
-        let found = self
-            .store
-            .get(&NAMESPACES.id, "", namespace)
-            .ok_or_else(|| ApiError::not_found(&NAMESPACES, namespace))?;
-        if !found.is_terminating() {
+        if !self.stored(&NAMESPACES, "", namespace)?.is_terminating() {
             return Ok(());
         }
         let why = format!(
             "unable to create new content in namespace {namespace} because it is being terminated"
         );
-        let refusal = ApiError::forbidden(r, name, why);
-        let mut details = refusal.details().cloned().unwrap_or_default();
-        let cause = StatusCause::new(
-            "NamespaceTerminating",
-            "metadata.namespace",
-            format!("namespace {namespace} is being terminated"),
-        );
+        let error = ApiError::forbidden(r, name, why);
+        let mut details = error.details().cloned().unwrap_or_default();
+        let message = format!("namespace {namespace} is being terminated");
         details["causes"] = serde_json::json!([
-            {"reason": cause.reason, "message": cause.message, "field": cause.field}
+            {"reason": "NamespaceTerminating", "message": message, "field": "metadata.namespace"}
         ]);
-        Err(refusal.with_details(details))
+        Err(error.with_details(details))
     }
 }
 
 /// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `r`.
-pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> Result<(), ApiError> {
+pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> ApiResult<()> {
     let built_in = is_built_in(r);
     let version = r.api_version();
     let object = ensure_object(object);
@@ -177,16 +170,11 @@ pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> Result<(), Ap
         return Ok(());
     }
     let (group, plain) = given_version.split_once('/').unwrap_or(("", &given_version));
-    let known = BUILT_INS
-        .iter()
-        .any(|known| known.group == group && known.version == plain && known.kind == *kind);
+    let known = BUILT_INS.iter().any(|r| r.group == group && r.version == plain && r.kind == *kind);
     if built_in {
         let why = if known {
-            let internal = if r.group.is_empty() {
-                "core"
-            } else {
-                r.group.split('.').next().unwrap_or_default()
-            };
+            let prefix = r.group.split('.').next().unwrap_or_default();
+            let internal = if r.group.is_empty() { "core" } else { prefix };
             format!("converting ({plain}.{kind}) to ({internal}.{}): unknown conversion", r.kind)
         } else {
             format!(
@@ -205,7 +193,7 @@ pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> Result<(), Ap
         return Err(ApiError::bad_request(why));
     }
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let cause = StatusCause::invalid("kind", format!("{kind:?}"), format!("must be {}", r.kind));
+    let cause = StatusCause::invalid_text("kind", &kind, format!("must be {}", r.kind));
     let given = Resource { kind: kind.into(), ..r.clone() };
     Err(ApiError::invalid(&given, &name, &[cause]))
 }

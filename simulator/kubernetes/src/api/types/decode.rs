@@ -6,12 +6,17 @@
 use serde_json::{Map, Value};
 
 use super::{GoField, GoType, TypeTable};
-use crate::api::{metadata, quantity, wire::protobuf::is_zero};
+use crate::api::{
+    metadata, quantity,
+    wire::{json::type_name, protobuf::is_zero},
+};
 
 /// A decoding error, worded like the one from Go's JSON decoder.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct DecodeError(String);
+
+type DecodeResult = Result<(), DecodeError>;
 
 /// Decodes `value` in place. Removes unknown fields and returns their paths.
 pub(crate) fn decode(value: &mut Value, of: &GoType) -> Result<Vec<String>, DecodeError> {
@@ -23,11 +28,8 @@ pub(crate) fn decode(value: &mut Value, of: &GoType) -> Result<Vec<String>, Deco
 
 /// Decodes the `metadata` of a custom resource, and returns the paths of unknown fields.
 pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, DecodeError> {
-    let of = TypeTable::object_meta();
-    let types = TypeTable::built_in();
-    let mut decoder = Decoder { types, holder: "", path: Vec::new(), unknown: Vec::new() };
-    decoder.decode_value(&mut object["metadata"], &of)?;
-    Ok(decoder.unknown.iter().map(|path| format!("metadata.{path}")).collect())
+    let unknown = decode(&mut object["metadata"], &TypeTable::object_meta())?;
+    Ok(unknown.iter().map(|path| format!("metadata.{path}")).collect())
 }
 
 /// One segment of the path from the root object to a value.
@@ -56,7 +58,7 @@ struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    fn decode_value(&mut self, value: &mut Value, of: &'a GoType) -> Result<(), DecodeError> {
+    fn decode_value(&mut self, value: &mut Value, of: &'a GoType) -> DecodeResult {
         let fits = match of {
             GoType::Any => true,
             GoType::Text => value.is_string(),
@@ -72,17 +74,15 @@ impl<'a> Decoder<'a> {
             GoType::List(item) => return self.decode_list(value, item, of),
             GoType::Map(item) => return self.decode_map(value, item, of),
             GoType::Struct(name) => return self.decode_struct(value, name, of),
-            GoType::Either(first, second) => return self.decode_union(value, first, second),
+            GoType::Either(first, _) if value.is_object() => {
+                return self.decode_value(value, first);
+            }
+            GoType::Either(_, second) => return self.decode_value(value, second),
         };
         if fits { Ok(()) } else { Err(self.type_error(value, of)) }
     }
 
-    fn decode_list(
-        &mut self,
-        value: &mut Value,
-        item: &'a GoType,
-        of: &GoType,
-    ) -> Result<(), DecodeError> {
+    fn decode_list(&mut self, value: &mut Value, item: &'a GoType, of: &GoType) -> DecodeResult {
         let Value::Array(items) = value else {
             return Err(self.type_error(value, of));
         };
@@ -98,12 +98,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn decode_map(
-        &mut self,
-        value: &mut Value,
-        item: &'a GoType,
-        of: &GoType,
-    ) -> Result<(), DecodeError> {
+    fn decode_map(&mut self, value: &mut Value, item: &'a GoType, of: &GoType) -> DecodeResult {
         let Value::Object(entries) = value else {
             return Err(self.type_error(value, of));
         };
@@ -121,12 +116,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn decode_struct(
-        &mut self,
-        value: &mut Value,
-        name: &str,
-        of: &GoType,
-    ) -> Result<(), DecodeError> {
+    fn decode_struct(&mut self, value: &mut Value, name: &str, of: &GoType) -> DecodeResult {
         let Some(known) = self.types.get(name) else {
             return Ok(());
         };
@@ -157,39 +147,22 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn decode_union(
-        &mut self,
-        value: &mut Value,
-        first: &'a GoType,
-        second: &'a GoType,
-    ) -> Result<(), DecodeError> {
-        if value.is_object() {
-            self.decode_value(value, first)
-        } else {
-            self.decode_value(value, second)
-        }
-    }
-
-    fn check_base64(&self, value: &mut Value) -> Result<(), DecodeError> {
+    fn check_base64(&self, value: &mut Value) -> DecodeResult {
         let Value::String(text) = value else {
             return Err(self.type_error(value, &GoType::Base64));
         };
         let valid = |b: u8| b.is_ascii_alphanumeric() || b == b'+' || b == b'/';
         let body = text.trim_end_matches('=').as_bytes();
-        let wrong = body.iter().position(|b| !valid(*b));
-        match wrong {
+        let truncated = (!text.len().is_multiple_of(4)).then_some(text.len() / 4 * 4);
+        match body.iter().position(|b| !valid(*b)).or(truncated) {
             Some(at) => Err(DecodeError(format!("illegal base64 data at input byte {at}"))),
-            None if text.len() % 4 != 0 => Err(DecodeError(format!(
-                "illegal base64 data at input byte {}",
-                text.len() / 4 * 4
-            ))),
             None => Ok(()),
         }
     }
 
     /// Canonicalizes a quantity, rounding up to a multiple of `finest` billionths. Resource lists round to thousandths
     /// (`SetDefaults_ResourceList`).
-    fn decode_quantity(&self, value: &mut Value, finest: i128) -> Result<(), DecodeError> {
+    fn decode_quantity(&self, value: &mut Value, finest: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
@@ -197,9 +170,8 @@ impl<'a> Decoder<'a> {
         };
         let Some(canonical) = quantity::canonicalize(&text, finest) else {
             let rule = "^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$";
-            return Err(DecodeError(format!(
-                "quantities must match the regular expression '{rule}'"
-            )));
+            let message = format!("quantities must match the regular expression '{rule}'");
+            return Err(DecodeError(message));
         };
         *value = canonical.into();
         Ok(())
@@ -225,14 +197,10 @@ impl<'a> Decoder<'a> {
     fn type_error(&self, value: &Value, of: &GoType) -> DecodeError {
         let found = match value {
             Value::Null => "null".to_owned(),
-            Value::Bool(_) => "bool".to_owned(),
             Value::Number(number) if matches!(of, GoType::Int32 | GoType::Int64) => {
                 format!("number {number}")
             }
-            Value::Number(_) => "number".to_owned(),
-            Value::String(_) => "string".to_owned(),
-            Value::Array(_) => "array".to_owned(),
-            Value::Object(_) => "object".to_owned(),
+            other => type_name(other).to_owned(),
         };
         let names: Vec<&str> = self.path.iter().filter_map(PathSegment::field_name).collect();
         let message = format!(
@@ -246,41 +214,30 @@ impl<'a> Decoder<'a> {
 }
 
 /// Validates a timestamp and normalizes it to whole seconds in UTC.
-fn decode_time(value: &mut Value) -> Result<(), DecodeError> {
+fn decode_time(value: &mut Value) -> DecodeResult {
     let Value::String(text) = value else {
         return Err(DecodeError(format!("parsing time {value}: not a string")));
     };
-    match text.parse::<jiff::Timestamp>() {
-        Ok(at) => {
-            *text = metadata::format_time(at);
-            Ok(())
-        }
-        Err(_) => {
-            let layout = "2006-01-02T15:04:05Z07:00";
-            Err(DecodeError(format!(
-                "parsing time {text:?} as {layout:?}: cannot parse {text:?} as \"2006\""
-            )))
-        }
-    }
+    let layout = "2006-01-02T15:04:05Z07:00";
+    let at = text.parse().map_err(|_| time_error(text, layout, text, "2006"))?;
+    *text = metadata::format_time(at);
+    Ok(())
 }
 
-fn check_micro_time(value: &Value) -> Result<(), DecodeError> {
+/// Returns Go's error for a `text` whose `part` does not match the `expected` part of `layout`.
+fn time_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
+    let why = format!("cannot parse {part:?} as {expected:?}");
+    DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))
+}
+
+fn check_micro_time(value: &Value) -> DecodeResult {
     let text = value.as_str().unwrap_or_default();
     let layout = "2006-01-02T15:04:05.000000Z07:00";
-    if text.parse::<jiff::Timestamp>().is_err() {
-        return Err(DecodeError(format!(
-            "parsing time {text:?} as {layout:?}: cannot parse {text:?} as \"2006\""
-        )));
-    }
+    text.parse::<jiff::Timestamp>().map_err(|_| time_error(text, layout, text, "2006"))?;
     let rest = text.get(19..).unwrap_or_default();
     let digits =
         rest.strip_prefix('.').map(|rest| rest.bytes().take_while(u8::is_ascii_digit).count());
-    if digits == Some(6) {
-        return Ok(());
-    }
-    Err(DecodeError(format!(
-        "parsing time {text:?} as {layout:?}: cannot parse {rest:?} as \".000000\""
-    )))
+    if digits == Some(6) { Ok(()) } else { Err(time_error(text, layout, rest, ".000000")) }
 }
 
 /// Whether `value` is a float without a fraction, such as `1.0` or `1e3`. YAML tools emit these, and integer fields
@@ -384,8 +341,7 @@ mod tests {
         let (object, _) = decode_object(claim(json!(5))).unwrap();
         assert_eq!(object["spec"]["resources"]["requests"]["storage"], "5");
         assert!(decode_object(claim(json!("1Gi"))).is_ok());
-        assert!(
-            decode_object(claim(json!("lots"))).unwrap_err().starts_with("quantities must match")
-        );
+        let error = decode_object(claim(json!("lots"))).unwrap_err();
+        assert!(error.starts_with("quantities must match"));
     }
 }

@@ -39,7 +39,6 @@ pub(super) enum GoType {
     Either(Box<GoType>, Box<GoType>),
 }
 
-/// The name and fields of a Go struct.
 #[derive(Debug)]
 pub(super) struct GoStruct {
     /// The Go name, for example `PodSpec`.
@@ -73,7 +72,6 @@ impl TypeTable {
         SHARED.get_or_init(|| run_with_fixed_entropy(Self::from_openapi))
     }
 
-    /// The type of a kind, given `apiVersion` and `kind`.
     pub(super) fn type_of_kind(&self, api_version: &str, kind: &str) -> Option<&GoType> {
         self.roots.get(&(api_version.to_owned(), kind.to_owned()))
     }
@@ -109,22 +107,12 @@ fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> G
     let mut part = || parts.next().unwrap_or_default();
     let (name, package, group) = (part(), part(), part());
     let message = format!("{group}.{package}.{name}");
-    GoStruct {
-        name: name.to_owned(),
-        package: package.to_owned(),
-        fields: properties
-            .iter()
-            .map(|(name, schema)| {
-                let field = GoField {
-                    of: read_type(schema),
-                    required: required.contains(&name.as_str()),
-                    keeps_zero: schema.get("default").is_some()
-                        || protobuf::keeps_zero(&message, name),
-                };
-                (name.clone(), field)
-            })
-            .collect(),
-    }
+    let fields = properties.iter().map(|(name, schema)| {
+        let keeps_zero = schema.get("default").is_some() || protobuf::keeps_zero(&message, name);
+        let required = required.contains(&name.as_str());
+        (name.clone(), GoField { of: read_type(schema), required, keeps_zero })
+    });
+    GoStruct { name: name.to_owned(), package: package.to_owned(), fields: fields.collect() }
 }
 
 fn read_type(schema: &Value) -> GoType {
@@ -148,11 +136,8 @@ fn read_type(schema: &Value) -> GoType {
 }
 
 fn named_type(name: &str) -> GoType {
-    let props = || {
-        Box::new(GoType::Struct(
-            "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps".into(),
-        ))
-    };
+    let props = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps";
+    let props = || Box::new(GoType::Struct(props.into()));
     match name.rsplit('.').next().unwrap_or_default() {
         "IntOrString" => GoType::IntOrText,
         "Quantity" => GoType::Quantity,

@@ -5,14 +5,14 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::rest::ApiResponse;
+use super::{
+    rest::{ApiCall, HandlerResult, Target},
+    write::{created_status, replace_condition},
+};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, metadata,
-        resource::PODS,
+        ApiError, ApiResult, ApiServer, Resource, metadata, resource::PODS,
         storage::write::WriteContext,
-        verbs::rest::{RequestContext, RequestTarget},
-        wire::response::Reply,
     },
     object::Meta,
 };
@@ -39,11 +39,8 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         node: &str,
         uid: &str,
-    ) -> Result<(), ApiError> {
-        let pod = self
-            .store
-            .get(&PODS.id, namespace, name)
-            .ok_or_else(|| ApiError::not_found(&PODS, name))?;
+    ) -> ApiResult<()> {
+        let pod = self.stored(&PODS, namespace, name)?;
         if !uid.is_empty() && uid != pod.uid() {
             let why = format!(
                 "Precondition failed: UID in precondition: {uid}, UID in object meta: {}",
@@ -56,18 +53,8 @@ impl ApiServer {
         self.update_as(&writer, &PODS, "binding", bound).map(drop)
     }
 
-    pub(crate) fn handle_binding(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
-        let manager = call.field_manager();
-        let mut writer = call.write_context(&manager)?;
-        let binding = self.read_object(call, &target.r, &mut writer)?;
-        if binding.name() != target.name() {
-            let why = "name in URL does not match name in Binding object";
-            return Err(ApiError::bad_request(why));
-        }
+    pub(crate) fn handle_binding(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+        let (writer, binding) = self.read_pod_action(call, target, "Binding")?;
         let node = binding["target"]["name"].as_str().unwrap_or_default();
         if node.is_empty() {
             let why = "Binding.core \"\" is invalid: target.name: Required value";
@@ -75,14 +62,11 @@ impl ApiServer {
         }
         let place = (target.namespace(), target.name());
         self.bind_as(writer, place, node, binding.uid())?;
-        let success = json!({
-            "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201,
-        });
-        Ok(Reply::json(201, &success).into())
+        Ok(created_status())
     }
 }
 
-fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> Result<Value, ApiError> {
+fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
     let name = pod.name();
     let conflict = |why: String| {
         let r = Resource { plural: "pods/binding".into(), ..PODS.clone() };
@@ -96,15 +80,7 @@ fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> Result<Value, ApiErr
     }
     let mut pod = pod.clone();
     pod["spec"]["nodeName"] = node.into();
-    let scheduled = json!({
-        "type": "PodScheduled", "status": "True", "lastTransitionTime": now,
-    });
-    let conditions = metadata::ensure_object(&mut pod["status"])
-        .entry("conditions")
-        .or_insert_with(|| Value::Array(Vec::new()));
-    if let Value::Array(conditions) = conditions {
-        conditions.retain(|condition| condition["type"] != "PodScheduled");
-        conditions.push(scheduled);
-    }
+    let scheduled = json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": now});
+    replace_condition(&mut pod, scheduled);
     Ok(pod)
 }

@@ -40,9 +40,9 @@ impl ApiServer {
             return None;
         }
         let query = Query::parse(Some(query));
-        let asked = query.resource_version().ok()??;
+        let requested = query.resource_version().ok()??;
         // A watch does not wait: it reports the error in its event stream.
-        (asked > self.store.revision() && !query.is_enabled("watch"))
+        (requested > self.store.revision() && !query.is_enabled("watch"))
             .then_some(arrived + REVISION_WAIT_TIMEOUT)
     }
 

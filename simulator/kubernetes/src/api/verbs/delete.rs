@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{ApiResponse, RequestContext, RequestTarget};
+use super::rest::{ApiCall, HandlerResult, Target};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause,
         resource::is_built_in,
         storage::{
             delete::{DeleteOptions, DeleteOutcome, Propagation},
@@ -21,26 +21,19 @@ use crate::{
 };
 
 impl ApiServer {
-    pub(crate) fn handle_delete(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
+    pub(crate) fn handle_delete(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
         let options = parse_delete_options(call)?;
-        let manager = call.field_manager();
-        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context(&manager)? };
+        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
         let place = (target.namespace(), target.name());
         match self.delete_as(&writer, &target.r, place, &options.options)? {
             DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
                 Ok(Reply::json(200, &success_status(&target.r, &object)).into())
             }
             DeleteOutcome::Gone(object) => self.object_response(call, &target.r, 200, &object),
-            DeleteOutcome::Marked(object) => self.object_response(
-                call,
-                &target.r,
-                if options.accepted_only { 202 } else { 200 },
-                &object,
-            ),
+            DeleteOutcome::Marked(object) => {
+                let code = if options.accepted_only { 202 } else { 200 };
+                self.object_response(call, &target.r, code, &object)
+            }
         }
     }
 
@@ -57,21 +50,19 @@ impl ApiServer {
 
     pub(crate) fn handle_delete_collection(
         &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
+        call: &ApiCall,
+        target: &Target,
+    ) -> HandlerResult {
         // Only list and watch work across all namespaces.
-        if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.deleted_together) {
-            let is_known = is_built_in(&target.r);
-            return Err(if is_known {
-                ApiError::method_not_allowed()
-            } else {
-                ApiError::page_not_found()
-            });
+        if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.delete_collection)
+        {
+            if is_built_in(&target.r) {
+                return Err(ApiError::method_not_allowed());
+            }
+            return Err(ApiError::page_not_found());
         }
         let options = parse_delete_options(call)?;
-        let manager = call.field_manager();
-        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context(&manager)? };
+        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
             self.list_page(&target.r, target.namespace.as_deref(), &selector, &Query::default())?;
@@ -81,8 +72,8 @@ impl ApiServer {
             let place = (object.namespace(), object.name());
             match self.delete_as(&writer, &target.r, place, &options.options) {
                 Ok(_) => deleted.push(self.registry.to_served_version(&target.r, &object)),
-                Err(refusal) if refusal.is_not_found() => {}
-                Err(refusal) => return Err(refusal),
+                Err(error) if error.is_not_found() => {}
+                Err(error) => return Err(error),
             }
         }
         let objects = deleted.iter().map(AsRef::as_ref);
@@ -99,7 +90,7 @@ struct ParsedDeleteOptions {
     accepted_only: bool,
 }
 
-fn parse_delete_options(call: &RequestContext) -> Result<ParsedDeleteOptions, ApiError> {
+fn parse_delete_options(call: &ApiCall) -> ApiResult<ParsedDeleteOptions> {
     let body = call.request.body();
     let given =
         if body.is_empty() { Value::Null } else { json::parse_options(body, call.media_type())? };
@@ -114,14 +105,13 @@ fn parse_delete_options(call: &RequestContext) -> Result<ParsedDeleteOptions, Ap
     let orphan = given["orphanDependents"].as_bool();
     if let (Some(policy), Some(_)) = (policy, orphan) {
         let why = "orphanDependents and deletionPropagation cannot be both set";
-        let cause = StatusCause::invalid("propagationPolicy", format!("{policy:?}"), why);
+        let cause = StatusCause::invalid_text("propagationPolicy", policy, why);
         return Err(ApiError::invalid_options("DeleteOptions", &[cause]));
     }
     let propagation = match (policy, orphan) {
-        (Some("Background"), _) => Some(Propagation::Background),
+        (Some("Background"), _) | (None, Some(false)) => Some(Propagation::Background),
         (Some("Foreground"), _) => Some(Propagation::Foreground),
         (Some("Orphan"), _) | (None, Some(true)) => Some(Propagation::Orphan),
-        (None, Some(false)) => Some(Propagation::Background),
         (None, None) => None,
         (Some(other), _) => {
             let known = ["Foreground", "Background", "Orphan", "nil"];
@@ -145,9 +135,7 @@ fn parse_delete_options(call: &RequestContext) -> Result<ParsedDeleteOptions, Ap
 }
 
 fn success_status(r: &Resource, object: &Value) -> Value {
-    let mut details = json!({
-        "name": object.name(), "kind": r.plural, "uid": object.uid(),
-    });
+    let mut details = json!({"name": object.name(), "kind": r.plural, "uid": object.uid()});
     if !r.group.is_empty() {
         details["group"] = r.group.as_ref().into();
     }

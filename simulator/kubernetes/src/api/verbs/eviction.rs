@@ -8,17 +8,18 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::rest::ApiResponse;
+use super::{
+    rest::{ApiCall, HandlerResult, Target},
+    write::{created_status, replace_condition},
+};
 use crate::{
     api::{
-        ApiError, ApiServer, metadata,
+        ApiError, ApiResult, ApiServer, metadata,
         resource::{POD_DISRUPTION_BUDGETS as BUDGETS, PODS},
         storage::{
             delete::{DeleteOptions, check_preconditions},
             write::WriteContext,
         },
-        verbs::rest::{RequestContext, RequestTarget},
-        wire::response::Reply,
     },
     object::Meta,
     selector::selects,
@@ -45,12 +46,8 @@ impl ApiServer {
         writer: &WriteContext,
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
-    ) -> Result<(), ApiError> {
-        let pod = self
-            .store
-            .get(&PODS.id, namespace, name)
-            .cloned()
-            .ok_or_else(|| ApiError::not_found(&PODS, name))?;
+    ) -> ApiResult<()> {
+        let pod = Arc::clone(self.stored(&PODS, namespace, name)?);
         self.consume_disruption_budget(writer, &pod)?;
         // As in kube-apiserver, the budget is consumed even if a precondition then fails.
         check_preconditions(&PODS, &pod, options)?;
@@ -60,83 +57,55 @@ impl ApiServer {
         self.delete_as(writer, &PODS, (namespace, name), &options).map(drop)
     }
 
-    pub(crate) fn handle_eviction(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
-        let manager = call.field_manager();
-        let mut writer = call.write_context(&manager)?;
-        let eviction = self.read_object(call, &target.r, &mut writer)?;
-        let named = eviction.name();
-        if named != target.name() {
-            let why = "name in URL does not match name in Eviction object";
-            return Err(ApiError::bad_request(why));
-        }
-        let asked = &eviction["deleteOptions"];
+    pub(crate) fn handle_eviction(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+        let (writer, eviction) = self.read_pod_action(call, target, "Eviction")?;
+        let given = &eviction["deleteOptions"];
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let options = DeleteOptions {
-            grace_period_seconds: asked["gracePeriodSeconds"].as_i64(),
-            uid: text(&asked["preconditions"]["uid"]),
-            resource_version: text(&asked["preconditions"]["resourceVersion"]),
+            grace_period_seconds: given["gracePeriodSeconds"].as_i64(),
+            uid: text(&given["preconditions"]["uid"]),
+            resource_version: text(&given["preconditions"]["resourceVersion"]),
             ..DeleteOptions::default()
         };
         self.evict_as(&writer, (target.namespace(), target.name()), &options)?;
-        let success = json!({
-            "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201,
-        });
-        Ok(Reply::json(201, &success).into())
+        Ok(created_status())
     }
 
     /// Adds the `DisruptionTarget` condition to the pod.
-    fn mark_disrupted(&mut self, writer: &WriteContext, pod: &Value) -> Result<(), ApiError> {
+    fn mark_disrupted(&mut self, writer: &WriteContext, pod: &Value) -> ApiResult<()> {
         if writer.dry_run {
             return Ok(());
         }
         let mut marked = pod.clone();
-        let conditions = metadata::ensure_object(&mut marked["status"])
-            .entry("conditions")
-            .or_insert_with(|| Value::Array(Vec::new()));
-        if let Value::Array(conditions) = conditions {
-            conditions.retain(|condition| condition["type"] != "DisruptionTarget");
-            conditions.push(json!({
-                "type": "DisruptionTarget", "status": "True",
-                "lastTransitionTime": metadata::format_time(writer.now),
-                "reason": "EvictionByEvictionAPI", "message": "Eviction API: evicting",
-            }));
-        }
+        let condition = json!({
+            "type": "DisruptionTarget", "status": "True",
+            "lastTransitionTime": metadata::format_time(writer.now),
+            "reason": "EvictionByEvictionAPI", "message": "Eviction API: evicting",
+        });
+        replace_condition(&mut marked, condition);
         // This write does not change `managedFields`.
-        let past = WriteContext { tracked: true, ..writer.clone() };
-        self.update_as(&past, &PODS, "status", marked).map(drop)
+        let writer = WriteContext { tracked: true, ..writer.clone() };
+        self.update_as(&writer, &PODS, "status", marked).map(drop)
     }
 
     /// Consumes one disruption from the PodDisruptionBudget that covers the pod, if there is one.
-    fn consume_disruption_budget(
-        &mut self,
-        writer: &WriteContext,
-        pod: &Value,
-    ) -> Result<(), ApiError> {
+    fn consume_disruption_budget(&mut self, writer: &WriteContext, pod: &Value) -> ApiResult<()> {
         let phase = pod["status"]["phase"].as_str().unwrap_or_default();
         if matches!(phase, "Pending" | "Succeeded" | "Failed") || pod.is_terminating() {
             return Ok(());
         }
-        let covering: Vec<Arc<Value>> = self
-            .store
-            .list(&BUDGETS.id, Some(pod.namespace()))
-            .filter(|budget| selects(&budget["spec"]["selector"], &pod["metadata"]["labels"]))
-            .cloned()
-            .collect();
+        let budgets = self.store.list(&BUDGETS.id, Some(pod.namespace()));
+        let labels = &pod["metadata"]["labels"];
+        let covering: Vec<_> =
+            budgets.filter(|it| selects(&it["spec"]["selector"], labels)).cloned().collect();
         let budget = match covering.as_slice() {
             [] => return Ok(()),
             [budget] => budget,
             _ => {
                 let why = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
-                return Err(ApiError::new(
-                    500,
-                    "InternalError",
-                    format!("Internal error occurred: {why}"),
-                )
-                .with_details(json!({"causes": [{"message": why}]})));
+                let message = format!("Internal error occurred: {why}");
+                let details = json!({"causes": [{"message": why}]});
+                return Err(ApiError::new(500, "InternalError", message).with_details(details));
             }
         };
         if !is_ready(pod) && can_evict_unready_pod(budget) {
@@ -148,11 +117,7 @@ impl ApiServer {
 }
 
 fn is_ready(pod: &Value) -> bool {
-    let conditions = pod["status"]["conditions"].as_array();
-    conditions
-        .into_iter()
-        .flatten()
-        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    pod.items("/status/conditions").iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
 /// Whether an unready pod can be evicted without consuming the budget: the policy is `AlwaysAllow`, or enough pods are
@@ -161,23 +126,17 @@ fn can_evict_unready_pod(budget: &Value) -> bool {
     let status = &budget["status"];
     let healthy = status["currentHealthy"].as_i64().unwrap_or(0);
     let desired = status["desiredHealthy"].as_i64().unwrap_or(0);
-    match budget["spec"]["unhealthyPodEvictionPolicy"].as_str() {
-        Some("AlwaysAllow") => true,
-        _ => healthy >= desired && desired > 0,
-    }
+    let always = budget["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow";
+    always || (healthy >= desired && desired > 0)
 }
 
-fn decrement_budget(budget: &Value, pod: &Value, now: &str) -> Result<Value, ApiError> {
+fn decrement_budget(budget: &Value, pod: &Value, now: &str) -> ApiResult<Value> {
     let name = budget.name();
     let status = &budget["status"];
     let number = |field: &str| status[field].as_i64().unwrap_or(0);
     if number("observedGeneration") < budget.generation() {
         let why = format!("The disruption budget {name} is still being processed by the server.");
-        return Err(budget_violation_error(
-            "Cannot evict pod as it would violate the pod's disruption budget.",
-            &why,
-            Some(10),
-        ));
+        return Err(budget_violation_error(&why, Some(10)));
     }
     let allowed = number("disruptionsAllowed");
     if allowed <= 0 {
@@ -186,11 +145,7 @@ fn decrement_budget(budget: &Value, pod: &Value, now: &str) -> Result<Value, Api
             number("desiredHealthy"),
             number("currentHealthy")
         );
-        return Err(budget_violation_error(
-            "Cannot evict pod as it would violate the pod's disruption budget.",
-            &why,
-            None,
-        ));
+        return Err(budget_violation_error(&why, None));
     }
     let mut spent = budget.clone();
     let status = metadata::ensure_object(&mut spent["status"]);
@@ -200,7 +155,8 @@ fn decrement_budget(budget: &Value, pod: &Value, now: &str) -> Result<Value, Api
     Ok(spent)
 }
 
-fn budget_violation_error(message: &str, why: &str, retry_after: Option<u64>) -> ApiError {
+fn budget_violation_error(why: &str, retry_after: Option<u64>) -> ApiError {
+    let message = "Cannot evict pod as it would violate the pod's disruption budget.";
     let mut details = json!({"causes": [{"reason": "DisruptionBudget", "message": why}]});
     if let Some(seconds) = retry_after {
         details["retryAfterSeconds"] = seconds.into();

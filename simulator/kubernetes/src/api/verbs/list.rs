@@ -7,13 +7,11 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{list_options, selector::Selector};
-use crate::{
-    api::{
-        ApiError, ApiServer, Resource,
-        resource::is_built_in,
-        wire::{query::Query, render::ListMeta},
-    },
-    object::Meta,
+use crate::api::{
+    ApiError, ApiResult, ApiServer, Resource,
+    resource::is_built_in,
+    storage::store::object_key,
+    wire::{query::Query, render::ListMeta},
 };
 
 /// One page of a list response.
@@ -29,7 +27,7 @@ struct ContinueToken {
 }
 
 impl ContinueToken {
-    fn parse(token: &str) -> Result<Self, ApiError> {
+    fn parse(token: &str) -> ApiResult<Self> {
         let parse = || {
             let mut parts = token.splitn(3, '|');
             let revision = parts.next()?.parse().ok()?;
@@ -48,7 +46,7 @@ impl ApiServer {
         namespace: Option<&str>,
         selector: &Selector,
         query: &Query,
-    ) -> Result<ListPage, ApiError> {
+    ) -> ApiResult<ListPage> {
         list_options::check_list(query)?;
         let from_cache = query.get("resourceVersion") == Some("0");
         let resume = query.get("continue");
@@ -64,23 +62,22 @@ impl ApiServer {
             None => self.objects_for_query(r, namespace, query)?,
         };
         let passed = |object: &Arc<Value>| {
-            resume.as_ref().is_some_and(|resume| namespace_and_name(object) <= resume.after)
+            resume.as_ref().is_some_and(|resume| object_key(object) <= resume.after)
         };
-        let left = objects.into_iter().filter(|object| !passed(object));
-        let left: Vec<Arc<Value>> = left.collect();
-        let chosen = left.iter().filter(|object| selector.matches(object));
+        let remaining = objects.into_iter().filter(|object| !passed(object));
+        let remaining: Vec<Arc<Value>> = remaining.collect();
+        let chosen = remaining.iter().filter(|object| selector.matches(object));
         let mut objects: Vec<Arc<Value>> = chosen.cloned().collect();
-        let limit = query
-            .get_integer("limit")?
-            .and_then(|limit| usize::try_from(limit).ok())
-            // A list served from the watch cache (`resourceVersion=0`) ignores `limit`.
-            .filter(|_| !from_cache);
+        // A list served from the watch cache (`resourceVersion=0`) ignores `limit`.
+        let limit = query.get_integer("limit")?.filter(|_| !from_cache);
+        let limit = limit.and_then(|limit| usize::try_from(limit).ok());
         let mut meta = ListMeta { revision, ..ListMeta::default() };
         let limit = limit.filter(|limit| (1..=objects.len()).contains(limit));
         // A `continue` token is returned if any objects remain, even if none of them matches the selector.
-        let goes_on = |limit: &usize| !Arc::ptr_eq(&objects[limit - 1], &left[left.len() - 1]);
-        if let Some(limit) = limit.filter(goes_on) {
-            let (namespace, name) = namespace_and_name(&objects[limit - 1]);
+        let has_more =
+            |limit: &usize| !Arc::ptr_eq(&objects[limit - 1], &remaining[remaining.len() - 1]);
+        if let Some(limit) = limit.filter(has_more) {
+            let (namespace, name) = object_key(&objects[limit - 1]);
             meta.next = Some(format!("{revision}|{namespace}|{name}"));
             // With a selector, kube-apiserver omits `remainingItemCount`.
             meta.remaining = selector.is_empty().then(|| objects.len() - limit);
@@ -97,16 +94,18 @@ impl ApiServer {
         r: &Resource,
         namespace: Option<&str>,
         query: &Query,
-    ) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
+    ) -> ApiResult<(u64, Vec<Arc<Value>>)> {
         let current = self.store.revision();
-        let asked = query.resource_version()?.unwrap_or(0);
+        let requested = query.resource_version()?.unwrap_or(0);
         match query.get("resourceVersionMatch") {
-            Some("Exact") => Ok((asked, self.objects_at_revision(r, namespace, asked, false)?)),
-            // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
-            None if asked > 0 && query.get_integer("limit")?.is_some_and(|limit| limit > 0) => {
-                Ok((asked, self.objects_at_revision(r, namespace, asked, false)?))
+            Some("Exact") => {
+                Ok((requested, self.objects_at_revision(r, namespace, requested, false)?))
             }
-            _ if asked > current => Err(revision_too_large_error(asked, current)),
+            // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
+            None if requested > 0 && query.get_integer("limit")?.is_some_and(|limit| limit > 0) => {
+                Ok((requested, self.objects_at_revision(r, namespace, requested, false)?))
+            }
+            _ if requested > current => Err(revision_too_large_error(requested, current)),
             _ => Ok((current, self.store.list(&r.id, namespace).cloned().collect())),
         }
     }
@@ -117,7 +116,7 @@ impl ApiServer {
         namespace: Option<&str>,
         revision: u64,
         resumed: bool,
-    ) -> Result<Vec<Arc<Value>>, ApiError> {
+    ) -> ApiResult<Vec<Arc<Value>>> {
         let current = self.store.revision();
         if revision > current {
             return Err(revision_too_large_error(revision, current));
@@ -134,14 +133,10 @@ impl ApiServer {
 }
 
 /// Returns the error for a `resourceVersion` that is newer than the store's current revision.
-pub(crate) fn revision_too_large_error(asked: u64, current: u64) -> ApiError {
-    let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
+pub(crate) fn revision_too_large_error(requested: u64, current: u64) -> ApiError {
+    let message = format!("Timeout: Too large resource version: {requested}, current: {current}");
     ApiError::new(504, "Timeout", message).with_details(serde_json::json!({
         "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}],
         "retryAfterSeconds": 1,
     }))
-}
-
-fn namespace_and_name(object: &Value) -> (String, String) {
-    (object.namespace().to_owned(), object.name().to_owned())
 }

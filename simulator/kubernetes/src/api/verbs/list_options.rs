@@ -1,29 +1,22 @@
 //! Validates combinations of list and watch options. All errors are reported together, in kube-apiserver's order.
 
-use crate::api::{ApiError, StatusCause, wire::query::Query};
+use crate::api::{ApiError, ApiResult, StatusCause, wire::query::Query};
 
 const VERSION_MATCH_PARAM: &str = "resourceVersionMatch";
 const MATCH_WITH_CONTINUE_MESSAGE: &str =
     "resourceVersionMatch is forbidden when continue is provided";
 
-/// Validates the options of a list request.
-///
-/// # Errors
-///
-/// Fails if the options contradict each other.
-pub(crate) fn check_list(query: &Query) -> Result<(), ApiError> {
+pub(crate) fn check_list(query: &Query) -> ApiResult<()> {
     let mut causes = Vec::new();
     if let Some(matching) = query.get(VERSION_MATCH_PARAM) {
         let version = query.get("resourceVersion");
-        let forbidden = [
-            (
-                version.is_none(),
-                "resourceVersionMatch is forbidden unless resourceVersion is provided",
-            ),
-            (query.get("continue").is_some(), MATCH_WITH_CONTINUE_MESSAGE),
-        ];
-        let forbidden = forbidden.into_iter().filter(|(applies, _)| *applies);
-        causes.extend(forbidden.map(|(_, why)| StatusCause::forbidden(VERSION_MATCH_PARAM, why)));
+        if version.is_none() {
+            let why = "resourceVersionMatch is forbidden unless resourceVersion is provided";
+            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, why));
+        }
+        if query.get("continue").is_some() {
+            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_WITH_CONTINUE_MESSAGE));
+        }
         if !["Exact", "NotOlderThan"].contains(&matching) {
             let known = ["Exact", "NotOlderThan", ""];
             causes.push(StatusCause::unsupported(VERSION_MATCH_PARAM, matching, &known));
@@ -40,12 +33,7 @@ pub(crate) fn check_list(query: &Query) -> Result<(), ApiError> {
     causes_to_result(&causes)
 }
 
-/// Validates the options of a watch request.
-///
-/// # Errors
-///
-/// Fails if the options contradict each other.
-pub(crate) fn check_watch(query: &Query) -> Result<(), ApiError> {
+pub(crate) fn check_watch(query: &Query) -> ApiResult<()> {
     let matching = query.get(VERSION_MATCH_PARAM);
     let initial = query.contains("sendInitialEvents");
     let mut causes = Vec::new();
@@ -69,9 +57,6 @@ pub(crate) fn check_watch(query: &Query) -> Result<(), ApiError> {
     causes_to_result(&causes)
 }
 
-fn causes_to_result(causes: &[StatusCause]) -> Result<(), ApiError> {
-    if causes.is_empty() {
-        return Ok(());
-    }
-    Err(ApiError::invalid_options("ListOptions", causes))
+fn causes_to_result(causes: &[StatusCause]) -> ApiResult<()> {
+    if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid_options("ListOptions", causes)) }
 }

@@ -1,17 +1,21 @@
 //! Handlers for `get`, `list`, `watch` and `pods/log`. Pagination is in `list`, and event streaming is in `watch`.
 
+use std::sync::Arc;
+
 use jiff::SignedDuration;
 use rand::Rng;
+use serde_json::Value;
 
 use super::{
     list::revision_too_large_error,
     list_options,
-    rest::{ApiResponse, RequestContext, RequestTarget},
+    rest::{ApiCall, ApiResponse, HandlerResult, Target},
     selector::Selector,
     watch::{Watch, WatchStart},
 };
 use crate::api::{
-    ApiError, ApiServer, Resource, StatusCause,
+    ApiError, ApiResult, ApiServer, Resource, StatusCause,
+    admission::usage,
     resource::{PODS, is_built_in},
     server::{LogRequest, LogSource},
     wire::{query::Query, response::Reply},
@@ -21,59 +25,39 @@ use crate::api::{
 const DEFAULT_WATCH_TIMEOUT_SECS: std::ops::Range<i64> = 1800..3600;
 
 impl ApiServer {
-    pub(crate) fn handle_get(
-        &self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
-        let asked = call.query.resource_version().map_err(into_internal_error)?;
-        let stored = self
-            .store
-            .get(&target.r.id, target.namespace(), target.name())
-            .ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
+    pub(crate) fn handle_get(&self, call: &ApiCall, target: &Target) -> HandlerResult {
+        let requested = call.query.resource_version().map_err(into_internal_error)?;
+        let stored = self.stored(&target.r, target.namespace(), target.name())?;
         let current = self.store.revision();
-        if let Some(asked) = asked.filter(|asked| *asked > current) {
-            return Err(revision_too_large_error(asked, current));
+        if let Some(requested) = requested.filter(|requested| *requested > current) {
+            return Err(revision_too_large_error(requested, current));
         }
-        let shown = self.registry.to_served_version(&target.r, stored);
-        let body = self.renderer(call, &target.r)?.render_object(call.now, &shown);
-        Ok(Reply::from_bytes(200, "application/json", body).into())
+        self.object_response(call, &target.r, 200, stored)
     }
 
-    pub(crate) fn handle_list(
-        &self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
+    pub(crate) fn handle_list(&self, call: &ApiCall, target: &Target) -> HandlerResult {
         let renderer = self.renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
             self.list_page(&target.r, target.namespace.as_deref(), &selector, &call.query)?;
-        let shown: Vec<_> = listed
-            .objects
-            .iter()
-            .map(|stored| self.registry.to_served_version(&target.r, stored))
-            .collect();
-        let objects = shown.iter().map(std::convert::AsRef::as_ref);
+        let convert = |stored: &Arc<Value>| self.registry.to_served_version(&target.r, stored);
+        let shown: Vec<_> = listed.objects.iter().map(convert).collect();
+        let objects = shown.iter().map(AsRef::as_ref);
         let body = renderer.render_list(call.now, &target.r, &listed.meta, objects);
         Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 
-    pub(crate) fn handle_watch(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
+    pub(crate) fn handle_watch(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
         let renderer = self.renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let (start, cursor) = self.watch_start_position(&call.query)?;
-        let asked = call.query.get_integer("timeoutSeconds")?;
-        let timeout = match asked.filter(|seconds| *seconds > 0) {
+        let requested = call.query.get_integer("timeoutSeconds")?;
+        let timeout = match requested.filter(|seconds| *seconds > 0) {
             Some(seconds) => seconds,
             None => self.rng.random_range(DEFAULT_WATCH_TIMEOUT_SECS),
         };
         let watch = Watch {
-            resource: std::sync::Arc::clone(&target.r),
+            resource: Arc::clone(&target.r),
             custom: !is_built_in(&target.r),
             namespace: target.namespace.clone(),
             selector,
@@ -82,61 +66,42 @@ impl ApiServer {
             start,
             cursor,
             known: cursor,
-            ends: call.now,
+            deadline: call.now,
             next_bookmark: None,
-            over: false,
+            finished: false,
         };
         let timeout = SignedDuration::from_secs(timeout.min(i64::from(u32::MAX)));
         Ok(ApiResponse::Watch(Box::new(Watch::with_timeout(call.now, timeout, watch))))
     }
 
-    fn watch_start_position(&self, query: &Query) -> Result<(WatchStart, u64), ApiError> {
-        let asked = query.resource_version().map_err(into_internal_error)?;
+    fn watch_start_position(&self, query: &Query) -> ApiResult<(WatchStart, u64)> {
+        let requested = query.resource_version().map_err(into_internal_error)?;
         list_options::check_watch(query)?;
-        let asked = asked.unwrap_or(0);
+        let requested = requested.unwrap_or(0);
         let current = self.store.revision();
         Ok(match query.contains("sendInitialEvents") {
-            true if query.is_enabled("sendInitialEvents") => (WatchStart::State, asked),
-            true if asked == 0 => (WatchStart::Changes, current),
-            false if asked == 0 => (WatchStart::State, current),
-            _ => (WatchStart::Changes, asked),
+            true if query.is_enabled("sendInitialEvents") => (WatchStart::State, requested),
+            true if requested == 0 => (WatchStart::Changes, current),
+            false if requested == 0 => (WatchStart::State, current),
+            _ => (WatchStart::Changes, requested),
         })
     }
 
-    pub(crate) fn parse_selector(
-        &self,
-        query: &Query,
-        target: &RequestTarget,
-    ) -> Result<Selector, ApiError> {
+    pub(crate) fn parse_selector(&self, query: &Query, target: &Target) -> ApiResult<Selector> {
         let selectable =
             self.registry.custom_version(&target.r).map(|version| &version.selectable[..]);
-        Selector::parse(
-            &target.r,
-            selectable.unwrap_or_default(),
-            query.get("labelSelector"),
-            query.get("fieldSelector"),
-        )
+        let (labels, fields) = (query.get("labelSelector"), query.get("fieldSelector"));
+        Selector::parse(&target.r, selectable.unwrap_or_default(), labels, fields)
     }
 
-    /// Sets the callback that provides container logs.
     pub fn set_log_source(&mut self, source: LogSource) {
         self.logs = Some(source);
     }
 
-    pub(crate) fn handle_log(
-        &self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
-        let pod = self
-            .store
-            .get(&PODS.id, target.namespace(), target.name())
-            .ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
-        let containers: Vec<&str> = ["containers", "initContainers"]
-            .iter()
-            .flat_map(|list| pod["spec"][*list].as_array().into_iter().flatten())
-            .filter_map(|container| container["name"].as_str())
-            .collect();
+    pub(crate) fn handle_log(&self, call: &ApiCall, target: &Target) -> HandlerResult {
+        let pod = self.stored(&PODS, target.namespace(), target.name())?;
+        let containers: Vec<&str> =
+            usage::containers(&pod["spec"]).filter_map(|it| it["name"].as_str()).collect();
         let container = match (call.query.get("container"), containers.as_slice()) {
             (Some(named), known) if known.contains(&named) => named,
             (Some(named), _) => {
@@ -186,7 +151,7 @@ impl ApiServer {
 }
 
 /// Converts an invalid `resourceVersion` error to a 500. Only a list reports it as a bad request.
-fn into_internal_error(refusal: ApiError) -> ApiError {
-    let why = refusal.message.trim_start_matches("invalid resource version: ");
+fn into_internal_error(error: ApiError) -> ApiError {
+    let why = error.message.trim_start_matches("invalid resource version: ");
     ApiError::new(500, "", why)
 }

@@ -2,13 +2,13 @@
 //!
 //! Invariants: every request gets a response, and a rejected request changes nothing.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use http::{HeaderValue, Method, header::CONTENT_TYPE};
 use jiff::Timestamp;
 
 use crate::api::{
-    ApiError, ApiServer, Resource, StatusCause,
+    ApiError, ApiResult, ApiServer, Resource, StatusCause,
     resource::{BUILT_INS, is_built_in},
     storage::write::WriteContext,
     verbs::watch::Watch,
@@ -29,14 +29,12 @@ const MAX_FIELD_MANAGER_LENGTH: usize = 128;
 
 /// The API server's response to a request: a complete reply or a watch stream.
 pub enum ApiResponse {
-    /// A complete response.
     Reply(Reply),
     /// An open stream of watch events.
     Watch(Box<Watch>),
 }
 
 impl ApiResponse {
-    /// The HTTP status code.
     #[must_use]
     pub fn code(&self) -> u16 {
         match self {
@@ -46,9 +44,11 @@ impl ApiResponse {
     }
 }
 
+pub(crate) type HandlerResult = Result<ApiResponse, ApiError>;
+
 /// The resource, namespace, name and subresource in a request path.
 #[derive(Clone, Debug)]
-pub(crate) struct RequestTarget {
+pub(crate) struct Target {
     pub(crate) r: Arc<Resource>,
     pub(crate) namespace: Option<String>,
     pub(crate) name: Option<String>,
@@ -56,13 +56,13 @@ pub(crate) struct RequestTarget {
 }
 
 /// An HTTP request with its parsed query string and the current time.
-pub(crate) struct RequestContext<'a> {
+pub(crate) struct ApiCall<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
     pub(crate) query: Query,
 }
 
-impl<'a> RequestContext<'a> {
+impl<'a> ApiCall<'a> {
     pub(crate) fn header(&self, name: &str) -> &'a str {
         let value = self.request.headers().get(name);
         value.and_then(|value| value.to_str().ok()).unwrap_or_default()
@@ -79,13 +79,8 @@ impl<'a> RequestContext<'a> {
         client_name(self.request)
     }
 
-    /// Returns the field manager of this request: the `fieldManager` parameter, or else the client's name.
-    pub(crate) fn field_manager(&self) -> Cow<'_, str> {
-        self.query.get("fieldManager").unwrap_or_else(|| self.client_name()).into()
-    }
-
     /// Rejects a `fieldManager` that is too long or contains control characters.
-    fn check_field_manager(&self, options: &str) -> Result<(), ApiError> {
+    fn check_field_manager(&self, options: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
             let message =
@@ -95,13 +90,15 @@ impl<'a> RequestContext<'a> {
             let unreadable = name.chars().enumerate().find(|(_, c)| c.is_control());
             unreadable.map(|(at, c)| {
                 let why = format!("invalid character U+{:04X} (at position {at})", u32::from(c));
-                StatusCause::invalid("fieldManager", format!("{name:?}"), why)
+                StatusCause::invalid_text("fieldManager", name, why)
             })
         };
         cause.map_or(Ok(()), |cause| Err(ApiError::invalid_options(options, &[cause])))
     }
 
-    pub(crate) fn write_context<'w>(&self, manager: &'w str) -> Result<WriteContext<'w>, ApiError> {
+    /// Returns the options of a write. The field manager is the `fieldManager` parameter, or else the client's name.
+    pub(crate) fn write_context(&self) -> ApiResult<WriteContext<'_>> {
+        let manager = self.query.get("fieldManager").unwrap_or_else(|| self.client_name());
         let options = match *self.request.method() {
             Method::PUT => "UpdateOptions",
             Method::PATCH => "PatchOptions",
@@ -126,17 +123,16 @@ pub(crate) fn client_name(request: &Request) -> &str {
 }
 
 impl ApiServer {
-    /// Handles an HTTP request and returns the response.
     pub fn handle(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
         let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
-        let call = RequestContext { now, request, query: Query::parse(request.uri().query()) };
+        let call = ApiCall { now, request, query: Query::parse(request.uri().query()) };
         self.step(now);
-        let answer = self.route(&call);
-        answer.unwrap_or_else(|refusal| ApiResponse::Reply(refusal.into()))
+        let response = self.route(&call);
+        response.unwrap_or_else(|error| ApiResponse::Reply(error.into()))
     }
 
-    fn route(&mut self, call: &RequestContext) -> Result<ApiResponse, ApiError> {
+    fn route(&mut self, call: &ApiCall) -> HandlerResult {
         let path = call.request.uri().path();
         if call.request.body().len() > MAX_BODY_BYTES {
             return Err(ApiError::too_large(MAX_BODY_BYTES));
@@ -156,26 +152,21 @@ impl ApiServer {
             subresource => format!("/{subresource}"),
         };
         self.count_request(call.client_name(), format!("{verb} {}{subresource}", target.r));
-        let mut answer = self.dispatch_verb(call, &target, verb);
+        let mut response = self.dispatch_verb(call, &target, verb);
         let custom = self.registry.custom_version(&target.r);
-        let old = custom.and_then(|version| version.deprecation.clone());
-        let Some(old) = old.or(target.r.rules.deprecation.map(str::to_owned)) else {
-            return answer;
+        let warning = custom.and_then(|version| version.deprecation.clone());
+        let Some(warning) = warning.or(target.r.rules.deprecation.map(str::to_owned)) else {
+            return response;
         };
-        match &mut answer {
-            Ok(ApiResponse::Reply(reply)) => reply.warnings.insert(0, old),
+        match &mut response {
+            Ok(ApiResponse::Reply(reply)) => reply.warnings.insert(0, warning),
             Ok(ApiResponse::Watch(_)) => {}
-            Err(refusal) => refusal.warnings.insert(0, old),
+            Err(error) => error.warnings.insert(0, warning),
         }
-        answer
+        response
     }
 
-    fn dispatch_verb(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-        verb: &str,
-    ) -> Result<ApiResponse, ApiError> {
+    fn dispatch_verb(&mut self, call: &ApiCall, target: &Target, verb: &str) -> HandlerResult {
         match (verb, target.subresource.as_str()) {
             ("get", "" | "status") => self.handle_get(call, target),
             ("list", "") => self.handle_list(call, target),
@@ -194,7 +185,7 @@ impl ApiServer {
     }
 
     /// Resolves a URL path to its resource, namespace, name and subresource.
-    pub(super) fn resolve_target(&self, path: &str) -> Result<RequestTarget, ApiError> {
+    pub(super) fn resolve_target(&self, path: &str) -> ApiResult<Target> {
         let segments: Vec<String> = path.trim_matches('/').split('/').map(percent_decode).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let (group, version, rest) = match segments.as_slice() {
@@ -216,19 +207,15 @@ impl ApiServer {
             [plural, name, subresource] => (*plural, Some((*name).to_owned()), *subresource),
             _ => return Err(ApiError::unknown_path()),
         };
-        let r = self.registry.find(group, version, plural).ok_or_else(|| {
-            if BUILT_INS.iter().any(|r| r.group == group) {
-                ApiError::unknown_path()
-            } else {
-                ApiError::page_not_found()
-            }
-        })?;
+        let unknown = |built_in: bool| {
+            if built_in { ApiError::unknown_path() } else { ApiError::page_not_found() }
+        };
+        let r = self.registry.find(group, version, plural);
+        let r = r.ok_or_else(|| unknown(BUILT_INS.iter().any(|r| r.group == group)))?;
         let elsewhere =
             if r.namespaced { namespace.is_none() && name.is_some() } else { namespace.is_some() };
-        match is_built_in(r) {
-            false if elsewhere => return Err(ApiError::page_not_found()),
-            true if elsewhere => return Err(ApiError::unknown_path()),
-            _ => {}
+        if elsewhere {
+            return Err(unknown(is_built_in(r)));
         }
         if !has_subresource(r, subresource)? {
             return Err(match &name {
@@ -237,20 +224,16 @@ impl ApiServer {
             });
         }
         let subresource = subresource.to_owned();
-        Ok(RequestTarget { r: Arc::clone(r), namespace, name, subresource })
+        Ok(Target { r: Arc::clone(r), namespace, name, subresource })
     }
 
     /// Returns the renderer for the response format that the `Accept` header requests.
-    pub(crate) fn renderer(
-        &self,
-        call: &RequestContext,
-        r: &Resource,
-    ) -> Result<Renderer, ApiError> {
+    pub(crate) fn renderer(&self, call: &ApiCall, r: &Resource) -> ApiResult<Renderer> {
         let form =
             ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
         let printer = match self.registry.custom_version(r) {
-            Some(version) => TablePrinter::custom(&version.columns),
-            None => TablePrinter::built_in(r),
+            Some(version) => TablePrinter::Custom(version.columns.as_slice().into()),
+            None => TablePrinter::BuiltIn(r.rules),
         };
         Ok(Renderer { form, printer })
     }
@@ -266,20 +249,15 @@ fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     if !is_protobuf || request.method() == Method::PATCH || request.body().is_empty() {
         return None;
     }
-    match protobuf::to_json(request.body()) {
-        Ok(object) => {
-            let mut converted = request.clone();
-            let json = HeaderValue::from_static("application/json");
-            converted.headers_mut().insert(CONTENT_TYPE, json);
-            *converted.body_mut() = encode_json(&object);
-            Some(converted)
-        }
-        // The error is reported later, when the expected kind is known.
-        Err(_) => None,
-    }
+    // An error is reported later, when the expected kind is known.
+    let object = protobuf::to_json(request.body()).ok()?;
+    let mut converted = request.clone();
+    converted.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    *converted.body_mut() = encode_json(&object);
+    Some(converted)
 }
 
-fn request_verb(call: &RequestContext, target: &RequestTarget) -> &'static str {
+fn request_verb(call: &ApiCall, target: &Target) -> &'static str {
     let watches = call.query.is_enabled("watch");
     match (call.request.method(), &target.name) {
         (&Method::GET, None) if watches => "watch",
@@ -295,7 +273,7 @@ fn request_verb(call: &RequestContext, target: &RequestTarget) -> &'static str {
     }
 }
 
-fn has_subresource(r: &Resource, subresource: &str) -> Result<bool, ApiError> {
+fn has_subresource(r: &Resource, subresource: &str) -> ApiResult<bool> {
     if r.rules.unmodelled.contains(&subresource) {
         return Err(ApiError::not_modelled(format!("{r}/{subresource}")));
     }
@@ -312,7 +290,7 @@ fn path_prefix(path: &str) -> String {
     segments.join("/")
 }
 
-impl RequestTarget {
+impl Target {
     /// Returns the namespace in the path, or an empty string if there is none.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or_default()

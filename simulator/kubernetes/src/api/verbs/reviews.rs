@@ -5,19 +5,15 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::rest::RequestContext;
+use super::rest::ApiCall;
 use crate::api::{
-    ApiError, ApiServer,
+    ApiError, ApiResult, ApiServer,
     wire::{json, response::Reply},
 };
 
 impl ApiServer {
     /// Handles a review request. Returns `None` if `path` is not a review endpoint.
-    pub(crate) fn handle_review(
-        &self,
-        call: &RequestContext,
-        path: &str,
-    ) -> Result<Option<Reply>, ApiError> {
+    pub(crate) fn handle_review(&self, call: &ApiCall, path: &str) -> ApiResult<Option<Reply>> {
         let (kind, status) = match path {
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => (
                 "SelfSubjectAccessReview",
@@ -67,11 +63,11 @@ mod tests {
     fn access_review_is_allowed_and_not_stored() {
         let mut api = ApiServer::new(1);
         let before = api.revision();
-        let question =
+        let review =
             json!({"spec": {"resourceAttributes": {"verb": "delete", "resource": "pods"}}});
         let request: Request =
             http::Request::post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews")
-                .body(question.to_string().into())
+                .body(review.to_string().into())
                 .expect("a valid request");
         let ApiResponse::Reply(reply) = api.handle(Timestamp::UNIX_EPOCH, &request) else {
             panic!("expected a complete reply, not a watch");

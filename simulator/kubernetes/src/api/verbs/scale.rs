@@ -6,43 +6,42 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use super::rest::ApiResponse;
+use super::{
+    rest::{ApiCall, HandlerResult, Target},
+    write::{
+        check_has_type_meta, check_kind_matches, match_apply_path, match_request_path, patch_kind,
+    },
+};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause,
         custom::ScalePaths,
         jsonpath,
         resource::is_built_in,
-        storage::{patching, patching::PatchKind, write::WriteContext},
-        verbs::{
-            rest::{RequestContext, RequestTarget},
-            write::{
-                check_has_type_meta, check_kind_matches, match_apply_path, match_request_path,
-                patch_kind,
-            },
+        storage::{
+            patching::{self, PatchKind},
+            write::WriteContext,
         },
         wire::{json, response::Reply},
     },
     object::Meta,
-    schema,
-    schema::{Manager, ScaleOwners, TypeSchema},
+    schema::{self, Manager, ScaleOwners, TypeSchema},
 };
 
 impl ApiServer {
     pub(crate) fn handle_scale(
         &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
+        call: &ApiCall,
+        target: &Target,
         verb: &str,
-    ) -> Result<ApiResponse, ApiError> {
+    ) -> HandlerResult {
         let r = &target.r;
         let kind = match verb {
             "patch" => Some(patch_kind(call, r)?),
             "get" | "update" => None,
             _ => return Err(ApiError::method_not_allowed()),
         };
-        let manager = call.field_manager();
-        let mut writer = call.write_context(&manager)?;
+        let mut writer = call.write_context()?;
         // An invalid body is reported before a missing object.
         let given = match kind {
             Some(PatchKind::Apply) => {
@@ -54,10 +53,7 @@ impl ApiServer {
             }
             None => Value::Null,
         };
-        let live = self
-            .store
-            .get(&r.id, target.namespace(), target.name())
-            .ok_or_else(|| ApiError::not_found(r, target.name()))?;
+        let live = self.stored(r, target.namespace(), target.name())?;
         let live = self.registry.to_served_version(r, live);
         let paths = self.scale_paths(r);
         let scale = scale_from_object(&paths, &live);
@@ -71,12 +67,12 @@ impl ApiServer {
     /// Patches the `Scale`, or replaces it if `kind` is `None`, and returns the updated parent object.
     fn write_scale(
         &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
+        call: &ApiCall,
+        target: &Target,
         (mut writer, kind): (WriteContext, Option<PatchKind>),
         live: &Value,
         given: Value,
-    ) -> Result<Arc<Value>, ApiError> {
+    ) -> ApiResult<Arc<Value>> {
         let r = &target.r;
         let paths = self.scale_paths(r);
         let path: Vec<&str> = paths.spec.split('.').collect();
@@ -88,29 +84,27 @@ impl ApiServer {
         let written = if kind == Some(PatchKind::Apply) {
             apply_scale(call, target, &owned, &given, &tracked_as, &shape)?
         } else {
-            let wanted = match kind {
+            let desired = match kind {
                 Some(PatchKind::Json) => self.apply_patch(r, PatchKind::Json, &scale, &given)?,
                 // A `Scale` has no lists, so a strategic merge patch equals a merge patch.
                 Some(_) => self.apply_patch(r, PatchKind::Merge, &scale, &given)?,
                 None => given,
             };
-            let sent = normalize_scale(&wanted, validated_replicas(r, target.name(), &wanted)?);
+            let sent = normalize_scale(&desired, validated_replicas(r, target.name(), &desired)?);
             schema::track_update(Some(&owned), &sent, &tracked_as, &shape)
         };
         let mut object = live.clone();
-        let wanted = validated_replicas(r, target.name(), &written)?;
-        jsonpath::set_field(&mut object, &paths.spec, wanted.into());
+        let desired = validated_replicas(r, target.name(), &written)?;
+        jsonpath::set_field(&mut object, &paths.spec, desired.into());
         for field in ["resourceVersion", "uid"] {
-            let given = Some(written["metadata"][field].as_str().unwrap_or_default())
-                .filter(|given| !given.is_empty());
-            if let Some(given) = given {
+            if let Some(given) = written["metadata"][field].as_str().filter(|it| !it.is_empty()) {
                 object["metadata"][field] = given.into();
             }
         }
         // In kube-apiserver up to 1.34, an update (not a patch) of a custom resource's scale drops the field managers
         // of the replica count, unless the body has `kind` and `apiVersion`.
-        let forgotten = kind.is_none() && !is_built_in(r) && !body_has_type_meta(call);
-        let tracked = if forgotten { &Value::Null } else { &written };
+        let drops_managers = kind.is_none() && !is_built_in(r) && !body_has_type_meta(call);
+        let tracked = if drops_managers { &Value::Null } else { &written };
         owners.copy_to_object(tracked, &r.api_version(), &mut object);
         schema::restore_times_if_unchanged(live, &mut object);
         writer.tracked = true;
@@ -128,20 +122,20 @@ impl ApiServer {
 }
 
 /// Whether the request body has both `kind` and `apiVersion`.
-fn body_has_type_meta(call: &RequestContext) -> bool {
+fn body_has_type_meta(call: &ApiCall) -> bool {
     let body: Value = serde_json::from_slice(call.request.body()).unwrap_or_default();
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
 
 /// Returns the `Scale`, including `managedFields`, after a server-side apply.
 fn apply_scale(
-    call: &RequestContext,
-    target: &RequestTarget,
+    call: &ApiCall,
+    target: &Target,
     owned: &Value,
     applied: &Value,
     manager: &Manager,
     shape: &TypeSchema,
-) -> Result<Value, ApiError> {
+) -> ApiResult<Value> {
     check_has_type_meta(applied)?;
     let scale = scale_resource(&target.r);
     check_kind_matches(&scale, applied)?;
@@ -173,21 +167,14 @@ fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str
 
 /// Returns `r` with the group, version and kind of `autoscaling/v1` `Scale`.
 fn scale_resource(r: &Resource) -> Resource {
-    Resource {
-        kind: "Scale".into(),
-        group: "autoscaling".into(),
-        version: "v1".into(),
-        ..r.clone()
-    }
+    let (group, version) = ("autoscaling".into(), "v1".into());
+    Resource { kind: "Scale".into(), group, version, ..r.clone() }
 }
 
-fn validated_replicas(r: &Resource, name: &str, scale: &Value) -> Result<i64, ApiError> {
-    let replicas = match &scale["spec"]["replicas"] {
-        Value::Null => Some(0),
-        given => given.as_i64().filter(|given| i32::try_from(*given).is_ok()),
-    };
-    let replicas = replicas.ok_or_else(|| {
-        let given = &scale["spec"]["replicas"];
+fn validated_replicas(r: &Resource, name: &str, scale: &Value) -> ApiResult<i64> {
+    let given = &scale["spec"]["replicas"];
+    let replicas = if given.is_null() { Some(0) } else { given.as_i64() };
+    let replicas = replicas.filter(|it| i32::try_from(*it).is_ok()).ok_or_else(|| {
         ApiError::bad_request(format!(
             "Scale in version \"v1\" cannot be handled as a Scale: json: cannot unmarshal {given} into Go struct field ScaleSpec.spec.replicas of type int32"
         ))
@@ -227,10 +214,7 @@ fn normalize_scale(body: &Value, replicas: i64) -> Value {
 
 /// Builds a `Scale` object. As in Go, empty fields are omitted, except `status.replicas`.
 fn build_scale(metadata: &Value, replicas: i64, running: i64, selector: &str) -> Value {
-    let mut spec = Map::new();
-    if replicas != 0 {
-        spec.insert("replicas".into(), replicas.into());
-    }
+    let spec = if replicas == 0 { json!({}) } else { json!({"replicas": replicas}) };
     let mut status = json!({"replicas": running});
     if !selector.is_empty() {
         status["selector"] = selector.into();

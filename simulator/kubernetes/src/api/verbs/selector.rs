@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    api::{ApiError, Resource, jsonpath, resource::is_built_in},
+    api::{ApiError, ApiResult, Resource, jsonpath, resource::is_built_in},
     selector::matches_expression,
 };
 
@@ -29,23 +29,20 @@ impl Selector {
         selectable: &[String],
         labels: Option<&str>,
         fields: Option<&str>,
-    ) -> Result<Self, ApiError> {
+    ) -> ApiResult<Self> {
         let labels = labels.map_or(Ok(Vec::new()), parse_labels)?;
         let fields = fields.map_or(Ok(Vec::new()), parse_fields)?;
-        for field in &fields {
-            let known = r.rules.selectable.contains(&field.path.as_str())
-                || matches!(field.path.as_str(), "metadata.name" | "metadata.namespace")
-                || selectable.contains(&field.path);
+        for FieldRequirement { path, .. } in &fields {
+            let known = r.rules.selectable.contains(&path.as_str())
+                || matches!(path.as_str(), "metadata.name" | "metadata.namespace")
+                || selectable.contains(path);
             if !known {
                 let why = if r.rules.selectable.is_empty() && is_built_in(r) {
-                    format!(
-                        "{:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
-                        field.path
-                    )
+                    let only = "only \"metadata.name\", \"metadata.namespace\"";
+                    format!("{path:?} is not a known field selector: {only}")
                 } else {
-                    format!("field label not supported: {}", field.path)
+                    format!("field label not supported: {path}")
                 };
-
                 return Err(ApiError::bad_request(why));
             }
         }
@@ -59,15 +56,12 @@ impl Selector {
 
     pub(crate) fn matches(&self, object: &Value) -> bool {
         let labels = &object["metadata"]["labels"];
-        self.labels.iter().all(|expression| matches_expression(expression, labels))
-            && self
-                .fields
-                .iter()
-                .all(|field| (field_value(object, &field.path) == field.value) == field.equal)
+        let holds = |it: &FieldRequirement| (field_value(object, &it.path) == it.value) == it.equal;
+        self.labels.iter().all(|it| matches_expression(it, labels)) && self.fields.iter().all(holds)
     }
 }
 
-fn parse_labels(text: &str) -> Result<Vec<Value>, ApiError> {
+fn parse_labels(text: &str) -> ApiResult<Vec<Value>> {
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
@@ -107,7 +101,7 @@ fn split_outside_parentheses(text: &str) -> Vec<&str> {
     parts
 }
 
-fn parse_requirement(text: &str) -> Result<Value, ApiError> {
+fn parse_requirement(text: &str) -> ApiResult<Value> {
     let expression = |key: &str, operator: &str, values: &[&str]| {
         Ok(json!({"key": parse_label_key(key)?, "operator": operator, "values": values}))
     };
@@ -142,7 +136,7 @@ fn parse_requirement(text: &str) -> Result<Value, ApiError> {
     expression(text, "Exists", &[])
 }
 
-fn parse_label_key(text: &str) -> Result<String, ApiError> {
+fn parse_label_key(text: &str) -> ApiResult<String> {
     let key = text.trim();
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
     if key.is_empty() || !key.chars().all(allowed) {
@@ -157,7 +151,7 @@ fn requirement_parse_error(text: &str) -> ApiError {
     ))
 }
 
-fn parse_fields(text: &str) -> Result<Vec<FieldRequirement>, ApiError> {
+fn parse_fields(text: &str) -> ApiResult<Vec<FieldRequirement>> {
     let parse = |part: &str| {
         for (operator, equal) in [("!=", false), ("==", true), ("=", true)] {
             if let Some((path, value)) = part.split_once(operator) {
@@ -172,38 +166,29 @@ fn parse_fields(text: &str) -> Result<Vec<FieldRequirement>, ApiError> {
 
 /// Returns the value at `path` as a string for field selectors to compare. A missing field is empty.
 fn field_value(object: &Value, path: &str) -> String {
-    let regarding;
-    let (object, path) = match path {
-        // Events are stored as core/v1 Events, even if the selector uses `events.k8s.io` field names.
-        _ if path.starts_with("regarding.") => {
-            regarding = path.replacen("regarding.", "involvedObject.", 1);
-            (object, regarding.as_str())
-        }
+    // Events are stored as core/v1 Events, even if the selector uses `events.k8s.io` field names.
+    if let Some(field) = path.strip_prefix("regarding.") {
+        return field_value(object, &format!("involvedObject.{field}"));
+    }
+    let source = || object["source"]["component"].as_str().unwrap_or_default();
+    match path {
         "reportingController" | "reportingComponent" => {
             let component = object["reportingComponent"].as_str().filter(|name| !name.is_empty());
-            return component
-                .or_else(|| object["source"]["component"].as_str())
-                .unwrap_or_default()
-                .to_owned();
+            return component.unwrap_or_else(source).to_owned();
         }
-        "source" => {
-            return object["source"]["component"].as_str().unwrap_or_default().to_owned();
-        }
-        _ => (object, path),
-    };
+        "source" => return source().to_owned(),
+        _ => {}
+    }
     let flag = matches!(path, "spec.unschedulable" | "spec.hostNetwork");
     match jsonpath::get_field(object, path) {
-        Some(Value::String(text)) => text.clone(),
         Some(Value::Null) | None if flag => "false".to_owned(),
         Some(Value::Null) | None => String::new(),
-        Some(other) => other.to_string(),
+        Some(other) => jsonpath::plain_text(other),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::api::resource;
 
@@ -236,7 +221,7 @@ mod tests {
     fn a_selector_that_cannot_be_parsed_is_refused() {
         for selector in ["app in", "a b", "=x", "a in (b", "n>x"] {
             let parsed = Selector::parse(&resource::PODS, &[], Some(selector), None);
-            assert_eq!(parsed.map(drop).map_err(|refusal| refusal.code), Err(400), "{selector}");
+            assert_eq!(parsed.map(drop).map_err(|error| error.code), Err(400), "{selector}");
         }
     }
 
@@ -247,11 +232,7 @@ mod tests {
         assert!(parse("spec.nodeName=n1,metadata.name!=b").unwrap().matches(&pod));
         assert!(!parse("status.phase=Running").unwrap().matches(&pod));
         assert!(parse("status.phase=").unwrap().matches(&pod));
-        assert!(
-            parse("spec.image=x")
-                .unwrap_err()
-                .message
-                .ends_with("field label not supported: spec.image")
-        );
+        let error = parse("spec.image=x").unwrap_err();
+        assert!(error.message.ends_with("field label not supported: spec.image"));
     }
 }

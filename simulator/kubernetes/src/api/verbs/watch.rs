@@ -40,9 +40,9 @@ pub struct Watch {
     pub(crate) cursor: u64,
     /// The revision that the client knows without a bookmark.
     pub(crate) known: u64,
-    pub(crate) ends: Timestamp,
+    pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
-    pub(crate) over: bool,
+    pub(crate) finished: bool,
 }
 
 /// The events that a watch sends first.
@@ -67,24 +67,28 @@ pub struct WatchOutput {
 
 impl Watch {
     pub(crate) fn with_timeout(now: Timestamp, timeout: SignedDuration, with: Self) -> Self {
-        Self { ends: now + timeout, next_bookmark: next_bookmark_time(now, now + timeout), ..with }
+        Self {
+            deadline: now + timeout,
+            next_bookmark: next_bookmark_time(now, now + timeout),
+            ..with
+        }
     }
 
     /// Returns the events since the previous call.
     pub fn step(&mut self, api: &ApiServer, now: Timestamp) -> WatchOutput {
         let mut lines = Vec::new();
-        if !self.over {
+        if !self.finished {
             self.push_initial_events(api, now, &mut lines);
             self.push_change_events(api, now, &mut lines);
             self.push_bookmark_if_due(now, &mut lines);
             if self.custom && !api.registry.is_current(&self.resource) {
-                self.ends = self.ends.min(now + CRD_TEARDOWN_DELAY);
+                self.deadline = self.deadline.min(now + CRD_TEARDOWN_DELAY);
             }
         }
-        self.over |= now >= self.ends;
+        self.finished |= now >= self.deadline;
         let bookmark = self.next_bookmark.filter(|_| self.bookmarks);
-        let wake = bookmark.map_or(self.ends, |at| at.min(self.ends));
-        WatchOutput { lines, next: (!self.over).then_some(wake) }
+        let wake = bookmark.map_or(self.deadline, |at| at.min(self.deadline));
+        WatchOutput { lines, next: (!self.finished).then_some(wake) }
     }
 
     fn push_initial_events(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
@@ -102,7 +106,7 @@ impl Watch {
         let current = api.store.revision();
         if self.cursor > current {
             lines.push(encode_error_event(&revision_too_large_error(self.cursor, current)));
-            self.over = true;
+            self.finished = true;
             return;
         }
         let objects = api.store.list(&self.resource.id, self.namespace.as_deref());
@@ -118,7 +122,7 @@ impl Watch {
     }
 
     fn push_change_events(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
-        if self.over {
+        if self.finished {
             return;
         }
         let Some(changes) = api.store.changes_since(self.cursor) else {
@@ -136,12 +140,12 @@ impl Watch {
     fn expire(&mut self, since: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({since})", self.cursor);
         lines.push(encode_error_event(&ApiError::expired(why)));
-        self.over = true;
+        self.finished = true;
     }
 
     fn is_in_scope(&self, change: &Change) -> bool {
         *change.resource == *self.resource.id
-            && self.namespace.as_ref().is_none_or(|wanted| *wanted == change.namespace)
+            && self.namespace.as_ref().is_none_or(|only| *only == change.namespace)
     }
 
     fn encode_change(&self, api: &ApiServer, now: Timestamp, change: &Change) -> Option<Bytes> {
@@ -165,18 +169,15 @@ impl Watch {
         let shared = verb == change.verb
             && self.renderer.form == ResponseFormat::Whole
             && Arc::ptr_eq(&shown, &change.object);
-        if !shared {
-            return Some(self.renderer.render_event(now, verb.as_str(), &shown));
-        }
         let encode = || self.renderer.render_event(now, verb.as_str(), &shown);
-        Some(change.encoded.get_or_init(encode).clone())
+        Some(if shared { change.encoded.get_or_init(encode).clone() } else { encode() })
     }
 
     fn push_bookmark_if_due(&mut self, now: Timestamp, lines: &mut Vec<Bytes>) {
-        if self.over || self.next_bookmark.is_none_or(|at| now < at) {
+        if self.finished || self.next_bookmark.is_none_or(|at| now < at) {
             return;
         }
-        self.next_bookmark = next_bookmark_time(now, self.ends);
+        self.next_bookmark = next_bookmark_time(now, self.deadline);
         // Skip the bookmark if the client already knows the current revision.
         if self.bookmarks && self.cursor > self.known {
             lines.push(self.encode_bookmark(now, Value::Null));
@@ -201,13 +202,13 @@ impl Watch {
     }
 }
 
-fn next_bookmark_time(now: Timestamp, ends: Timestamp) -> Option<Timestamp> {
-    let last = ends - FINAL_BOOKMARK_LEAD_TIME;
+fn next_bookmark_time(now: Timestamp, deadline: Timestamp) -> Option<Timestamp> {
+    let last = deadline - FINAL_BOOKMARK_LEAD_TIME;
     (now < last).then(|| last.min(now + BOOKMARK_INTERVAL))
 }
 
-fn encode_error_event(refusal: &ApiError) -> Bytes {
-    let mut line = encode_json(&json!({"type": "ERROR", "object": refusal.to_status()})).to_vec();
+fn encode_error_event(error: &ApiError) -> Bytes {
+    let mut line = encode_json(&json!({"type": "ERROR", "object": error.to_status()})).to_vec();
     line.push(b'\n');
     line.into()
 }

@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::rest::{ApiResponse, RequestContext, RequestTarget};
+use super::rest::{ApiCall, ApiResponse, HandlerResult, Target};
 use crate::{
     api::{
-        ApiError, ApiServer, Resource, StatusCause, metadata,
+        ApiError, ApiResult, ApiServer, Resource, StatusCause, metadata,
         resource::is_built_in,
         storage::{
             patching::PatchKind,
@@ -18,8 +18,7 @@ use crate::{
         },
         types::{TypeTable, decode::decode},
         wire::{
-            json,
-            json::type_name,
+            json::{self, type_name},
             protobuf,
             response::{Reply, ResponseFormat},
         },
@@ -34,50 +33,37 @@ const SUPPORTED_MEDIA_TYPES: &str =
     "application/json, application/yaml, application/vnd.kubernetes.protobuf";
 
 impl ApiServer {
-    pub(crate) fn handle_create(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
+    pub(crate) fn handle_create(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
         if target.r.namespaced && target.namespace.is_none() {
             return Err(ApiError::method_not_allowed());
         }
-        let manager = call.field_manager();
-        let mut writer = call.write_context(&manager)?;
-        let object = self.read_object(call, &target.r, &mut writer)?;
+        let (writer, object) = self.read_object(call, &target.r)?;
         let object = match_request_path(target, object)?;
         let written = self.create_as(&writer, &target.r, object)?;
         self.write_response(call, &target.r, 201, written)
     }
 
-    pub(crate) fn handle_update(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
-        let manager = call.field_manager();
-        let mut writer = call.write_context(&manager)?;
-        let object = self.read_object(call, &target.r, &mut writer)?;
+    pub(crate) fn handle_update(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+        let (writer, object) = self.read_object(call, &target.r)?;
         let name = target.name();
         let mut object = match_request_path(target, object)?;
         let live = self.store.get(&target.r.id, target.namespace(), name);
-        let there = live.is_some();
+        let exists = live.is_some();
         if let Some(live) = live {
             check_uid(&target.r, &object, live.uid())?;
         }
-        if !there && target.r.rules.created_by_update && target.subresource.is_empty() {
+        if !exists && target.r.rules.created_by_update && target.subresource.is_empty() {
             check_uid(&target.r, &object, "")?;
             metadata::metadata_mut(&mut object).remove("resourceVersion");
             let written = self.create_as(&writer, &target.r, object)?;
             return self.write_response(call, &target.r, 201, written);
         }
-        if there && !target.r.unconditional_update && requested_resource_version(&object).is_empty()
+        if exists
+            && !target.r.unconditional_update
+            && requested_resource_version(&object).is_empty()
         {
-            let cause = StatusCause::invalid(
-                "metadata.resourceVersion",
-                "0",
-                "must be specified for an update",
-            );
+            let why = "must be specified for an update";
+            let cause = StatusCause::invalid("metadata.resourceVersion", "0", why);
             // A real server names the resource here, not the kind.
             let named = Resource { kind: target.r.plural.clone(), ..(*target.r).clone() };
             return Err(ApiError::invalid(&named, name, &[cause]));
@@ -87,14 +73,9 @@ impl ApiServer {
         self.write_response(call, &target.r, 200, written)
     }
 
-    pub(crate) fn handle_patch(
-        &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
-    ) -> Result<ApiResponse, ApiError> {
+    pub(crate) fn handle_patch(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
         let kind = patch_kind(call, &target.r)?;
-        let manager = call.field_manager();
-        let mut writer = call.write_context(&manager)?;
+        let mut writer = call.write_context()?;
         let patch = match kind {
             PatchKind::Apply => {
                 json::parse(call.request.body(), call.media_type(), &target.r.kind)?
@@ -103,8 +84,7 @@ impl ApiServer {
         };
         writer.duplicates = patch.duplicates;
         writer.patches = true;
-        let live = self.store.get(&target.r.id, target.namespace(), target.name()).cloned();
-        let live = live.map(|live| self.registry.to_served_version(&target.r, &live));
+        let live = self.get(&target.r, target.namespace(), target.name());
         if kind == PatchKind::Apply {
             return self.handle_apply(call, target, &mut writer, live.as_deref(), patch.value);
         }
@@ -117,24 +97,24 @@ impl ApiServer {
     }
 
     /// Checks that a patched object still decodes as its kind. The error differs from that for an invalid request body.
-    fn check_patched(&self, r: &Resource, patched: &Value) -> Result<(), ApiError> {
+    fn check_patched(&self, r: &Resource, patched: &Value) -> ApiResult<()> {
         let Some(of) = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind) else {
             return Ok(());
         };
         match decode(&mut patched.clone(), of) {
             Ok(_) => Ok(()),
-            Err(wrong) => Err(ApiError::invalid_patch(&patched.to_string(), &wrong.to_string())),
+            Err(error) => Err(ApiError::invalid_patch(&patched.to_string(), &error.to_string())),
         }
     }
 
     fn handle_apply(
         &mut self,
-        call: &RequestContext,
-        target: &RequestTarget,
+        call: &ApiCall,
+        target: &Target,
         writer: &mut WriteContext,
         live: Option<&Value>,
         applied: Value,
-    ) -> Result<ApiResponse, ApiError> {
+    ) -> HandlerResult {
         let r = &target.r;
         check_has_type_meta(&applied)?;
         if live.is_none() && !target.subresource.is_empty() {
@@ -155,9 +135,9 @@ impl ApiServer {
         let force = call.query.is_enabled("force");
         let merged = self
             .merge_applied(writer, r, &target.subresource, live, &applied, force)
-            .map_err(|refusal| add_object_to_error(r, (&given.0, &given.1), refusal))?;
-        if let Some(refusal) = misplaced {
-            return Err(refusal);
+            .map_err(|error| add_object_to_error(r, (&given.0, &given.1), error))?;
+        if let Some(error) = misplaced {
+            return Err(error);
         }
         writer.tracked = true;
         if live.is_some() {
@@ -175,14 +155,14 @@ impl ApiServer {
         self.write_response(call, r, 201, written)
     }
 
-    /// Parses the object in the request body. A custom resource must have `kind` and `apiVersion`.
-    pub(crate) fn read_object(
+    /// Parses the write options and the object of a request. A custom resource must have `kind` and `apiVersion`.
+    fn read_object<'c>(
         &self,
-        call: &RequestContext,
+        call: &'c ApiCall,
         r: &Resource,
-        writer: &mut WriteContext,
-    ) -> Result<Value, ApiError> {
-        let object = self.read_body(call, r, writer)?;
+    ) -> ApiResult<(WriteContext<'c>, Value)> {
+        let mut writer = call.write_context()?;
+        let object = self.read_body(call, r, &mut writer)?;
         for (field, name) in [("kind", "Kind"), ("apiVersion", "apiVersion")] {
             let missing = object[field].as_str().is_none_or(str::is_empty);
             if missing && !is_built_in(r) {
@@ -191,21 +171,36 @@ impl ApiServer {
                 return Err(json::unrecognized_body_error(call.request.body(), &r.kind, why));
             }
         }
-        Ok(object)
+        Ok((writer, object))
+    }
+
+    /// Parses a `Binding` or `Eviction` (`kind`), which must be named after the pod in the path.
+    pub(super) fn read_pod_action<'c>(
+        &self,
+        call: &'c ApiCall,
+        target: &Target,
+        kind: &str,
+    ) -> ApiResult<(WriteContext<'c>, Value)> {
+        let (writer, action) = self.read_object(call, &target.r)?;
+        if action.name() != target.name() {
+            let why = format!("name in URL does not match name in {kind} object");
+            return Err(ApiError::bad_request(why));
+        }
+        Ok((writer, action))
     }
 
     /// Parses the request body as a JSON object without checking its kind.
     pub(crate) fn read_body(
         &self,
-        call: &RequestContext,
+        call: &ApiCall,
         r: &Resource,
         writer: &mut WriteContext,
-    ) -> Result<Value, ApiError> {
+    ) -> ApiResult<Value> {
         if call.media_type() == protobuf::MEDIA_TYPE
-            && let Err(wrong) = protobuf::to_json(call.request.body())
-            && !matches!(wrong, protobuf::ProtobufError::UnknownKind { .. })
+            && let Err(error) = protobuf::to_json(call.request.body())
+            && !matches!(error, protobuf::ProtobufError::UnknownKind { .. })
         {
-            return Err(json::unrecognized_body_error(call.request.body(), &r.kind, wrong));
+            return Err(json::unrecognized_body_error(call.request.body(), &r.kind, error));
         }
         if !matches!(call.media_type(), "application/json" | "application/yaml") {
             return Err(ApiError::unsupported_media_type(SUPPORTED_MEDIA_TYPES));
@@ -224,25 +219,25 @@ impl ApiServer {
 
     pub(crate) fn write_response(
         &self,
-        call: &RequestContext,
+        call: &ApiCall,
         r: &Resource,
         code: u16,
         written: WriteOutcome,
-    ) -> Result<ApiResponse, ApiError> {
-        let answer = self.object_response(call, r, code, &written.object)?;
-        Ok(match answer {
-            ApiResponse::Reply(reply) => Reply { warnings: written.warnings, ..reply }.into(),
-            other @ ApiResponse::Watch(_) => other,
-        })
+    ) -> HandlerResult {
+        let mut response = self.object_response(call, r, code, &written.object)?;
+        if let ApiResponse::Reply(reply) = &mut response {
+            reply.warnings = written.warnings;
+        }
+        Ok(response)
     }
 
     pub(crate) fn object_response(
         &self,
-        call: &RequestContext,
+        call: &ApiCall,
         r: &Resource,
         code: u16,
         object: &Arc<Value>,
-    ) -> Result<ApiResponse, ApiError> {
+    ) -> HandlerResult {
         let mut renderer = self.renderer(call, r)?;
         if code == 202 {
             renderer.form = ResponseFormat::Whole;
@@ -253,10 +248,11 @@ impl ApiServer {
 }
 
 /// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
-pub(crate) fn patch_kind(call: &RequestContext, r: &Resource) -> Result<PatchKind, ApiError> {
+pub(crate) fn patch_kind(call: &ApiCall, r: &Resource) -> ApiResult<PatchKind> {
     let kind = PatchKind::from_media_type(r, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
-        return Err(field_manager_required_error());
+        let cause = StatusCause::required("fieldManager", "is required for apply patch");
+        return Err(ApiError::invalid_options("PatchOptions", &[cause]));
     }
     if kind != PatchKind::Apply && call.query.get("force").is_some() {
         let cause = StatusCause::forbidden("force", "may not be specified for non-apply patch");
@@ -266,17 +262,16 @@ pub(crate) fn patch_kind(call: &RequestContext, r: &Resource) -> Result<PatchKin
 }
 
 /// Checks that a server-side apply body has `apiVersion` and `kind`.
-pub(crate) fn check_has_type_meta(applied: &Value) -> Result<(), ApiError> {
-    let says = |field: &str| applied[field].as_str().is_some_and(|text| !text.is_empty());
-    if says("apiVersion") && says("kind") {
-        Ok(())
-    } else {
-        Err(ApiError::bad_request("invalid object type: /, Kind="))
+pub(crate) fn check_has_type_meta(applied: &Value) -> ApiResult<()> {
+    let is_set = |field: &str| applied[field].as_str().is_some_and(|text| !text.is_empty());
+    if is_set("apiVersion") && is_set("kind") {
+        return Ok(());
     }
+    Err(ApiError::bad_request("invalid object type: /, Kind="))
 }
 
 /// Checks that the `apiVersion` and `kind` of a server-side apply body match `r`.
-pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> Result<(), ApiError> {
+pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()> {
     let text = |field: &str| applied[field].as_str().unwrap_or_default();
     let (version, kind) = (text("apiVersion"), text("kind"));
     if version == r.api_version() && kind == r.kind {
@@ -289,10 +284,7 @@ pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> Result<(), Ap
 
 /// Sets a missing namespace from the request path. Rejects an object whose name is missing, or whose name or namespace
 /// differs from the path.
-pub(crate) fn match_request_path(
-    target: &RequestTarget,
-    mut object: Value,
-) -> Result<Value, ApiError> {
+pub(crate) fn match_request_path(target: &Target, mut object: Value) -> ApiResult<Value> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
         let found = type_name(&object["metadata"]);
         let kind = &target.r.kind;
@@ -302,21 +294,21 @@ pub(crate) fn match_request_path(
         )));
     }
     let metadata = metadata::metadata_mut(&mut object);
-    for (field, wanted) in [("namespace", &target.namespace), ("name", &target.name)] {
-        let Some(wanted) = wanted else { continue };
+    for (field, expected) in [("namespace", &target.namespace), ("name", &target.name)] {
+        let Some(expected) = expected else { continue };
         let given = metadata.get(field).and_then(Value::as_str).unwrap_or_default();
         if given.is_empty() && field == "name" {
             let why = format!(
-                "the name of the object ({wanted} based on URL) was undeterminable: name must be provided"
+                "the name of the object ({expected} based on URL) was undeterminable: name must be provided"
             );
             return Err(ApiError::bad_request(why));
         }
         if given.is_empty() {
-            metadata.insert(field.to_owned(), wanted.as_str().into());
-        } else if given != wanted {
+            metadata.insert(field.to_owned(), expected.as_str().into());
+        } else if given != expected {
             let why = match field {
                 "name" => format!(
-                    "the name of the object ({given}) does not match the name on the URL ({wanted})"
+                    "the name of the object ({given}) does not match the name on the URL ({expected})"
                 ),
                 _ => "the namespace of the provided object does not match the namespace sent on the request".to_owned(),
             };
@@ -329,31 +321,27 @@ pub(crate) fn match_request_path(
 /// Like `match_request_path`, for a server-side apply to an existing object, where the name is optional. A mismatch is
 /// returned beside the object, because field conflicts are reported first.
 pub(crate) fn match_apply_path(
-    target: &RequestTarget,
+    target: &Target,
     mut applied: Value,
-) -> Result<(Value, Option<ApiError>), ApiError> {
+) -> ApiResult<(Value, Option<ApiError>)> {
     if matches!(applied["metadata"], Value::Null | Value::Object(_)) && applied.name().is_empty() {
         metadata::metadata_mut(&mut applied).insert("name".into(), target.name().into());
     }
     match match_request_path(target, applied.clone()) {
         Ok(placed) => Ok((placed, None)),
-        Err(refusal) if applied["metadata"].is_object() => Ok((applied, Some(refusal))),
-        Err(refusal) => Err(refusal),
+        Err(error) if applied["metadata"].is_object() => Ok((applied, Some(error))),
+        Err(error) => Err(error),
     }
 }
 
 /// Prefixes a server-side apply type error with the namespace and name given in the request body.
-fn add_object_to_error(
-    r: &Resource,
-    (namespace, name): (&str, &str),
-    refusal: ApiError,
-) -> ApiError {
-    if refusal.code != 500 {
-        return refusal;
+fn add_object_to_error(r: &Resource, (namespace, name): (&str, &str), error: ApiError) -> ApiError {
+    if error.code != 500 {
+        return error;
     }
     let message = format!(
         "failed to create typed patch object ({namespace}/{name}; {}/{}, Kind={}): {}",
-        r.group, r.version, r.kind, refusal.message
+        r.group, r.version, r.kind, error.message
     );
     ApiError::new(500, "", message)
 }
@@ -363,16 +351,27 @@ fn retain_endpoint_fields(r: &Resource, subresource: &str, applied: &mut Value) 
     let fields = metadata::ensure_object(applied);
     match subresource {
         "status" => {
-            fields.retain(|name, _| {
-                matches!(name.as_str(), "apiVersion" | "kind" | "metadata" | "status")
-            });
+            let kept = ["apiVersion", "kind", "metadata", "status"];
+            fields.retain(|name, _| kept.contains(&name.as_str()));
         }
         _ if r.status => drop(fields.remove("status")),
         _ => {}
     }
 }
 
-fn field_manager_required_error() -> ApiError {
-    let cause = StatusCause::required("fieldManager", "is required for apply patch");
-    ApiError::invalid_options("PatchOptions", &[cause])
+/// Returns the response to a successful binding or eviction.
+pub(super) fn created_status() -> ApiResponse {
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201,
+    });
+    Reply::json(201, &status).into()
+}
+
+/// Appends a status condition to a pod, and removes any earlier one of the same type.
+pub(super) fn replace_condition(pod: &mut Value, condition: Value) {
+    let status = metadata::ensure_object(&mut pod["status"]);
+    if let Value::Array(conditions) = status.entry("conditions").or_insert_with(|| json!([])) {
+        conditions.retain(|old| old["type"] != condition["type"]);
+        conditions.push(condition);
+    }
 }

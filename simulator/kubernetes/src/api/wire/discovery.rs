@@ -4,18 +4,20 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::api::{ApiError, ApiServer, Resource, kinds::Subresource, names::version_priority};
+use crate::api::{
+    ApiError, ApiResult, ApiServer, Resource, kinds::Subresource, names::version_priority,
+};
+
+type ResourcesByVersion = BTreeMap<(String, String), Vec<Arc<Resource>>>;
 
 const SUBRESOURCE_VERBS: &[&str] = &["get", "patch", "update"];
 
 impl ApiServer {
     /// Returns the served resources of each group and version, sorted by plural name.
-    pub(crate) fn resources_by_group_version(
-        &self,
-    ) -> BTreeMap<(String, String), Vec<Arc<Resource>>> {
-        let mut served: BTreeMap<(String, String), Vec<Arc<Resource>>> = BTreeMap::new();
+    pub(crate) fn resources_by_group_version(&self) -> ResourcesByVersion {
+        let mut served = ResourcesByVersion::new();
         for r in self.registry.all() {
             let key = (r.group.to_string(), r.version.to_string());
             served.entry(key).or_default().push(Arc::clone(r));
@@ -51,7 +53,7 @@ impl ApiServer {
         Some(group)
     }
 
-    pub(crate) fn api_resource_list(&self, group: &str, version: &str) -> Result<Value, ApiError> {
+    pub(crate) fn api_resource_list(&self, group: &str, version: &str) -> ApiResult<Value> {
         let served = self.resources_by_group_version();
         let resources = served
             .get(&(group.to_owned(), version.to_owned()))
@@ -72,22 +74,17 @@ impl ApiServer {
         } else {
             self.versions_by_group()
         };
-        let items: Vec<Value> = groups
-            .into_iter()
-            .map(|(group, versions)| {
-                let versions: Vec<Value> = versions
-                    .into_iter()
-                    .map(|version| {
-                        let resources = &served[&(group.clone(), version.clone())];
-                        let resources: Vec<Value> =
-                            resources.iter().map(describe_aggregated).collect();
-                        json!({"version": version, "resources": resources, "freshness": "Current"})
-                    })
-                    .collect();
-                let metadata = if group.is_empty() { json!({}) } else { json!({"name": group}) };
-                json!({"metadata": metadata, "versions": versions})
-            })
-            .collect();
+        let mut items = Vec::new();
+        for (group, versions) in groups {
+            let describe = |version: String| {
+                let resources = &served[&(group.clone(), version.clone())];
+                let resources: Vec<Value> = resources.iter().map(describe_aggregated).collect();
+                json!({"version": version, "resources": resources, "freshness": "Current"})
+            };
+            let versions: Vec<Value> = versions.into_iter().map(describe).collect();
+            let metadata = if group.is_empty() { json!({}) } else { json!({"name": group}) };
+            items.push(json!({"metadata": metadata, "versions": versions}));
+        }
         json!({
             "kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2",
             "metadata": {}, "items": items,
@@ -106,7 +103,7 @@ fn describe_group((name, versions): (&String, &Vec<String>)) -> Value {
 fn supported_verbs(r: &Resource) -> Vec<&'static str> {
     let mut verbs =
         vec!["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
-    if !r.rules.deleted_together && !r.namespaced {
+    if !r.rules.delete_collection && !r.namespaced {
         verbs.retain(|verb| *verb != "deletecollection");
     }
     verbs
@@ -124,17 +121,20 @@ fn subresources(r: &Resource) -> Vec<Subresource> {
     all
 }
 
+fn add_aliases(r: &Resource, described: &mut Value) {
+    for (field, names) in [("shortNames", &r.short_names), ("categories", &r.categories)] {
+        if !names.is_empty() {
+            described[field] = json!(names);
+        }
+    }
+}
+
 fn describe_resource(r: &Arc<Resource>) -> Vec<Value> {
     let mut own = json!({
         "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced,
         "kind": r.kind, "verbs": supported_verbs(r),
     });
-    if !r.short_names.is_empty() {
-        own["shortNames"] = json!(r.short_names);
-    }
-    if !r.categories.is_empty() {
-        own["categories"] = json!(r.categories);
-    }
+    add_aliases(r, &mut own);
     let subresources = subresources(r).into_iter().map(|(name, [group, version, kind], verbs)| {
         let mut described = json!({
             "name": format!("{}/{name}", r.plural), "singularName": "",
@@ -157,13 +157,7 @@ fn describe_aggregated(r: &Arc<Resource>) -> Value {
         "resource": r.plural, "responseKind": own_kind, "scope": scope,
         "singularResource": r.singular, "verbs": supported_verbs(r),
     });
-    let fields: &mut Map<String, Value> = crate::api::metadata::ensure_object(&mut described);
-    if !r.short_names.is_empty() {
-        fields.insert("shortNames".into(), json!(r.short_names));
-    }
-    if !r.categories.is_empty() {
-        fields.insert("categories".into(), json!(r.categories));
-    }
+    add_aliases(r, &mut described);
     let subresources: Vec<Value> = subresources(r)
         .into_iter()
         .map(|(name, [group, version, kind], verbs)| {
@@ -176,7 +170,7 @@ fn describe_aggregated(r: &Arc<Resource>) -> Value {
         })
         .collect();
     if !subresources.is_empty() {
-        fields.insert("subresources".into(), subresources.into());
+        described["subresources"] = subresources.into();
     }
     described
 }

@@ -7,36 +7,31 @@ use std::{cell::RefCell, fmt};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-use crate::api::ApiError;
+use crate::api::{ApiError, ApiResult};
 
 /// The maximum number of bytes of an unparsable body that an error message quotes.
 const MAX_QUOTED_BYTES: usize = 30;
 
-/// A parsed request body and its duplicate fields.
 pub(crate) struct ParsedBody {
     pub(crate) value: Value,
     /// Paths of fields that are given more than once.
     pub(crate) duplicates: Vec<String>,
 }
 
-/// Parses JSON, or YAML if the media type says so.
-///
-/// # Errors
-///
-/// Fails with 400 if the body cannot be parsed. The message names the `expected` kind.
-pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> Result<ParsedBody, ApiError> {
+/// Parses JSON, or YAML if the media type says so. A failure is a 400 that names the `expected` kind.
+pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> ApiResult<ParsedBody> {
     // A JSON body is also valid YAML, but is parsed as JSON to get the same diagnostics.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();
     if media_type.ends_with("yaml") && !is_json() {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is an octal number.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
-        let value = serde_saphyr::from_slice_with_options(body, options).map_err(|wrong| {
-            unrecognized_body_error(body, expected, format_args!("yaml: {wrong}"))
+        let value = serde_saphyr::from_slice_with_options(body, options).map_err(|error| {
+            unrecognized_body_error(body, expected, format_args!("yaml: {error}"))
         })?;
         return Ok(ParsedBody { value, duplicates: Vec::new() });
     }
     parse_json(body)
-        .map_err(|wrong| unrecognized_body_error(body, expected, parse_error_message(&wrong)))
+        .map_err(|error| unrecognized_body_error(body, expected, parse_error_message(&error)))
 }
 
 fn parse_json(body: &[u8]) -> Result<ParsedBody, serde_json::Error> {
@@ -48,8 +43,8 @@ fn parse_json(body: &[u8]) -> Result<ParsedBody, serde_json::Error> {
     Ok(ParsedBody { value, duplicates: duplicates.into_inner() })
 }
 
-fn parse_error_message(wrong: &serde_json::Error) -> String {
-    format!("couldn't get version/kind; json parse error: {wrong}")
+fn parse_error_message(error: &serde_json::Error) -> String {
+    format!("couldn't get version/kind; json parse error: {error}")
 }
 
 /// Returns the name that Go's `cannot unmarshal` errors use for the type of `value`.
@@ -83,27 +78,18 @@ pub(crate) fn unrecognized_body_error(
     ))
 }
 
-/// Parses a body that contains request options, such as `DeleteOptions`.
-///
-/// # Errors
-///
-/// Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
-pub(crate) fn parse_options(body: &[u8], media_type: &str) -> Result<Value, ApiError> {
-    let parsed = parse(body, media_type, "").map_err(|refusal| match parse_json(body) {
-        Err(wrong) => ApiError::new(500, "", parse_error_message(&wrong)),
-        Ok(_) => refusal,
+/// Parses options such as `DeleteOptions`. Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
+pub(crate) fn parse_options(body: &[u8], media_type: &str) -> ApiResult<Value> {
+    let parsed = parse(body, media_type, "").map_err(|bad_request| match parse_json(body) {
+        Err(error) => ApiError::new(500, "", parse_error_message(&error)),
+        Ok(_) => bad_request,
     });
     parsed.map(|parsed| parsed.value)
 }
 
-/// Parses the JSON body of a patch request.
-///
-/// # Errors
-///
-/// Fails with 400 "error decoding patch" if the body is not JSON.
-pub(crate) fn parse_patch(body: &[u8]) -> Result<ParsedBody, ApiError> {
-    let wrong = |wrong| ApiError::bad_request(format!("error decoding patch: {wrong}"));
-    parse_json(body).map_err(wrong)
+pub(crate) fn parse_patch(body: &[u8]) -> ApiResult<ParsedBody> {
+    parse_json(body)
+        .map_err(|error| ApiError::bad_request(format!("error decoding patch: {error}")))
 }
 
 struct DuplicateTrackingVisitor<'a> {
@@ -207,9 +193,8 @@ mod tests {
     #[test]
     fn broken_bodies_are_bad_requests() {
         for body in ["", "{", "{\"a\":1}x", "\u{1}"] {
-            let refusal =
-                parse(body.as_bytes(), "application/json", "X").map(|parsed| parsed.value);
-            assert_eq!(refusal.unwrap_err().code, 400, "{body:?}");
+            let error = parse(body.as_bytes(), "application/json", "X").err().unwrap();
+            assert_eq!(error.code, 400, "{body:?}");
         }
     }
 

@@ -6,7 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::response::{Reply, encode_json};
-use crate::api::{ApiError, ApiServer, verbs::rest::RequestContext};
+use crate::api::{ApiError, ApiResult, ApiServer, verbs::rest::ApiCall};
 
 const AGGREGATED_DISCOVERY_MEDIA_TYPE: &str =
     "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
@@ -15,12 +15,12 @@ impl ApiServer {
     /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
     pub(crate) fn handle_non_resource_url(
         &self,
-        call: &RequestContext,
+        call: &ApiCall,
         path: &str,
-    ) -> Result<Option<Reply>, ApiError> {
+    ) -> ApiResult<Option<Reply>> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let aggregated = accepts_aggregated_discovery(call.header("accept"));
-        let answer = match segments.as_slice() {
+        let reply = match segments.as_slice() {
             ["version"] => Reply::json(200, &version_info()),
             ["healthz" | "livez" | "readyz", ..] => Reply::text(200, "ok"),
             [""] => Reply::json(
@@ -52,25 +52,19 @@ impl ApiServer {
         if call.request.method() != Method::GET && call.request.method() != Method::HEAD {
             return Err(ApiError::method_not_allowed());
         }
-        Ok(Some(answer))
+        Ok(Some(reply))
     }
 
     fn aggregated_discovery_reply(&self, core: bool) -> Reply {
-        Reply::from_bytes(
-            200,
-            AGGREGATED_DISCOVERY_MEDIA_TYPE,
-            encode_json(&self.aggregated_discovery(core)),
-        )
+        let body = encode_json(&self.aggregated_discovery(core));
+        Reply::from_bytes(200, AGGREGATED_DISCOVERY_MEDIA_TYPE, body)
     }
 }
 
 fn accepts_aggregated_discovery(accept: &str) -> bool {
-    accept.split(',').any(|range| {
-        let parts: Vec<&str> = range.split(';').map(str::trim).collect();
-        ["g=apidiscovery.k8s.io", "v=v2", "as=APIGroupDiscoveryList"]
-            .iter()
-            .all(|part| parts.contains(part))
-    })
+    let required = ["g=apidiscovery.k8s.io", "v=v2", "as=APIGroupDiscoveryList"];
+    let has = |range: &str, part: &str| range.split(';').any(|it| it.trim() == part);
+    accept.split(',').any(|range| required.iter().all(|part| has(range, part)))
 }
 
 fn version_info() -> Value {

@@ -11,27 +11,24 @@ use serde_json::{Map, Value, json};
 
 use super::response::Reply;
 use crate::{
-    api::{ApiError, ApiServer, Resource, custom::CustomVersion},
+    api::{ApiError, ApiResult, ApiServer, Resource, custom::CustomVersion},
     schema::{recorded_schemas, ref_name},
 };
 
 impl ApiServer {
     pub(crate) fn openapi_index(&self) -> Value {
-        let paths: Map<String, Value> = self
-            .resources_by_group_version()
-            .iter()
-            .map(|((group, version), resources)| {
-                let root = resources[0].api_path();
-                let path = root.trim_start_matches('/').to_owned();
-                // Clients cache the document by this hash, so it must change when a CRD does.
-                let hash = self.schema_hash(group, version);
-                (path, json!({"serverRelativeURL": format!("/openapi/v3{root}?hash={hash:016X}")}))
-            })
-            .collect();
+        let mut paths = Map::new();
+        for ((group, version), resources) in self.resources_by_group_version() {
+            let root = resources[0].api_path();
+            // Clients cache the document by this hash, so it must change when a CRD does.
+            let url = format!("/openapi/v3{root}?hash={:016X}", self.schema_hash(&group, &version));
+            let path = root.trim_start_matches('/').to_owned();
+            paths.insert(path, json!({"serverRelativeURL": url}));
+        }
         json!({"paths": paths})
     }
 
-    pub(crate) fn openapi_document(&self, group: &str, version: &str) -> Result<Reply, ApiError> {
+    pub(crate) fn openapi_document(&self, group: &str, version: &str) -> ApiResult<Reply> {
         let served = self.resources_by_group_version();
         let resources = served
             .get(&(group.to_owned(), version.to_owned()))
@@ -80,13 +77,11 @@ impl ApiServer {
 
 /// Adds the named schema and every schema that it references.
 fn include_schema(name: &str, schemas: &mut Map<String, Value>) {
-    let Some(schema) =
-        recorded_schemas().definitions.get(name).filter(|_| !schemas.contains_key(name))
-    else {
-        return;
-    };
-    schemas.insert(name.to_owned(), schema.clone());
-    include_references(schema, schemas);
+    let schema = recorded_schemas().definitions.get(name);
+    if let Some(schema) = schema.filter(|_| !schemas.contains_key(name)) {
+        schemas.insert(name.to_owned(), schema.clone());
+        include_references(schema, schemas);
+    }
 }
 
 fn include_references(schema: &Value, schemas: &mut Map<String, Value>) {

@@ -41,24 +41,22 @@ fn to_v2_schema(schema: Value) -> Value {
             other => other,
         };
     };
-    let mut told = Map::new();
+    let mut out = Map::new();
     for (name, value) in fields {
         match (name.as_str(), to_v2_schema(value)) {
             ("allOf", Value::Array(all)) if all.len() == 1 => {
-                let only = all.into_iter().next().and_then(|only| match only {
-                    Value::Object(fields) => Some(fields),
-                    _ => None,
-                });
-                told.extend(only.unwrap_or_default());
+                if let Some(Value::Object(fields)) = all.into_iter().next() {
+                    out.extend(fields);
+                }
             }
             ("oneOf" | "anyOf" | "allOf" | "not" | "nullable", _) => {}
-            (_, value) => drop(told.insert(name, value)),
+            (_, value) => drop(out.insert(name, value)),
         }
     }
-    if told.get("format").is_some_and(|format| format == "int-or-string") {
-        told.insert("type".into(), "string".into());
+    if out.get("format").is_some_and(|format| format == "int-or-string") {
+        out.insert("type".into(), "string".into());
     }
-    told.into()
+    out.into()
 }
 
 /// A builder for an encoded protobuf message.
@@ -95,33 +93,33 @@ impl ProtobufBuilder {
     }
 
     fn from_schema(schema: &Value) -> Self {
-        let mut told = Self::default()
+        let mut out = Self::default()
             .with_string(1, &schema["$ref"])
             .with_string(2, &schema["format"])
             .with_string(4, &schema["description"]);
         for field in schema["required"].as_array().into_iter().flatten() {
-            told = told.with_string(19, field);
+            out = out.with_string(19, field);
         }
         if let more @ Value::Object(_) = &schema["additionalProperties"] {
-            told = told.with_message(21, Self::default().with_message(1, Self::from_schema(more)));
+            out = out.with_message(21, Self::default().with_message(1, Self::from_schema(more)));
         }
         if schema["type"].is_string() {
-            told = told.with_message(22, Self::default().with_string(1, &schema["type"]));
+            out = out.with_message(22, Self::default().with_string(1, &schema["type"]));
         }
         if let items @ Value::Object(_) = &schema["items"] {
-            told = told.with_message(23, Self::default().with_message(1, Self::from_schema(items)));
+            out = out.with_message(23, Self::default().with_message(1, Self::from_schema(items)));
         }
         if let properties @ Value::Object(_) = &schema["properties"] {
-            told = told.with_message(25, Self::from_named_schemas(properties));
+            out = out.with_message(25, Self::from_named_schemas(properties));
         }
         let extensions = schema.as_object().into_iter().flatten();
         for (name, value) in extensions.filter(|(name, _)| name.starts_with("x-")) {
             // Extension values are encoded as YAML, and JSON is valid YAML.
             let yaml = Self::default().with_bytes(2, value.to_string().as_bytes());
             let named = Self::default().with_bytes(1, name.as_bytes());
-            told = told.with_message(31, named.with_message(2, yaml));
+            out = out.with_message(31, named.with_message(2, yaml));
         }
-        told
+        out
     }
 }
 

@@ -16,13 +16,11 @@ use serde_json::{Map, Value};
 
 use crate::api::kinds::encode_base64;
 
-/// The media type of Kubernetes protobuf bodies.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 
 /// The prefix of every Kubernetes protobuf body.
 const MAGIC: &[u8] = b"k8s\0";
 
-/// An error in decoding a protobuf request body.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum ProtobufError {
     #[error(
@@ -39,35 +37,31 @@ pub(crate) enum ProtobufError {
     UnknownKind { kind: String, version: String },
 }
 
-/// Decodes a Kubernetes protobuf body into JSON.
 pub(crate) fn to_json(body: &[u8]) -> Result<Value, ProtobufError> {
     let rest = body.strip_prefix(MAGIC).ok_or(ProtobufError::NoPrefix)?;
     if rest.is_empty() {
         return Err(ProtobufError::Empty);
     }
-    let (mut version, mut kind, mut raw) = (String::new(), String::new(), Vec::new());
+    let (mut version, mut kind, mut encoded) = (String::new(), String::new(), Vec::new());
     for (number, field) in split_fields(rest)? {
         match (number, field) {
             (1, WireValue::Bytes(meta)) => {
                 for (number, field) in split_fields(meta)? {
-                    let WireValue::Bytes(text) = field else { continue };
-                    let text = String::from_utf8_lossy(text).into_owned();
-                    match number {
-                        1 => version = text,
-                        2 => kind = text,
+                    match (number, field) {
+                        (1, WireValue::Bytes(text)) => version = decode_string(text),
+                        (2, WireValue::Bytes(text)) => kind = decode_string(text),
                         _ => {}
                     }
                 }
             }
-            (2, WireValue::Bytes(object)) => raw = object.to_vec(),
+            (2, WireValue::Bytes(object)) => encoded = object.to_vec(),
             _ => {}
         }
     }
-    let message = message_for_kind(&version, &kind);
-    let Some(message) = message else {
+    let Some(message) = message_for_kind(&version, &kind) else {
         return Err(ProtobufError::UnknownKind { kind, version });
     };
-    let mut object = decode_message(message, &raw)?;
+    let mut object = decode_message(message, &encoded)?;
     object.insert("apiVersion".to_owned(), version.into());
     object.insert("kind".to_owned(), kind.into());
     Ok(Value::Object(object))
@@ -115,14 +109,12 @@ enum FieldType {
 type MessageDefinition = BTreeMap<u64, FieldDefinition>;
 
 static MESSAGES: LazyLock<BTreeMap<&'static str, MessageDefinition>> = LazyLock::new(|| {
-    let lines = include_str!("protobuf/messages.txt").lines();
-    lines
-        .filter_map(|line| {
-            let mut words = line.split(' ');
-            let name = words.next()?;
-            Some((name, words.filter_map(parse_field_definition).collect()))
-        })
-        .collect()
+    let parse = |line: &'static str| {
+        let mut parts = line.split(' ');
+        let name = parts.next()?;
+        Some((name, parts.filter_map(parse_field_definition).collect::<MessageDefinition>()))
+    };
+    include_str!("protobuf/messages.txt").lines().filter_map(parse).collect()
 });
 
 fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> {
@@ -170,14 +162,14 @@ fn decode_message(
     bytes: &[u8],
 ) -> Result<Map<String, Value>, ProtobufError> {
     let mut object = Map::new();
-    for (number, wire) in split_fields(bytes)? {
+    for (number, raw) in split_fields(bytes)? {
         let Some(field) = message.get(&number) else {
             continue;
         };
         let name = field.name.to_owned();
         match field.shape {
             FieldShape::One => {
-                let value = decode_value(field, wire)?;
+                let value = decode_value(field, raw)?;
                 if field.keeps_zero || !is_zero(&value) {
                     object.insert(name, value);
                 }
@@ -185,18 +177,18 @@ fn decode_message(
             FieldShape::List => {
                 let list = object.entry(name).or_insert_with(|| Value::Array(Vec::new()));
                 if let Value::Array(list) = list {
-                    list.push(decode_value(field, wire)?);
+                    list.push(decode_value(field, raw)?);
                 }
             }
             FieldShape::Map => {
-                let (key, value) = decode_map_entry(field, wire)?;
+                let (key, value) = decode_map_entry(field, raw)?;
                 let map = object.entry(name).or_insert_with(|| Value::Object(Map::new()));
                 if let Value::Object(map) = map {
                     map.insert(key, value);
                 }
             }
             FieldShape::Inline => {
-                if let Value::Object(inner) = decode_value(field, wire)? {
+                if let Value::Object(inner) = decode_value(field, raw)? {
                     object.extend(inner);
                 }
             }
@@ -207,10 +199,8 @@ fn decode_message(
 
 /// Whether field `name` of a message such as `core.v1.Probe` is a Go pointer, so that zero differs from unset.
 pub(crate) fn keeps_zero(message: &str, name: &str) -> bool {
-    MESSAGES
-        .get(message)
-        .and_then(|message| find_field(message, name))
-        .is_none_or(|it| it.keeps_zero)
+    let field = MESSAGES.get(message).and_then(|message| find_field(message, name));
+    field.is_none_or(|field| field.keeps_zero)
 }
 
 fn find_field(message: &'static MessageDefinition, name: &str) -> Option<&'static FieldDefinition> {
@@ -232,49 +222,44 @@ pub(crate) fn is_zero(value: &Value) -> bool {
 
 fn decode_map_entry(
     field: &FieldDefinition,
-    wire: WireValue,
+    raw: WireValue,
 ) -> Result<(String, Value), ProtobufError> {
-    let bytes = wire.expect_bytes(field)?;
+    let bytes = raw.expect_bytes(field)?;
     let (mut key, mut found) = (String::new(), decode_value(field, WireValue::Bytes(&[])).ok());
-    for (number, wire) in split_fields(bytes)? {
+    for (number, raw) in split_fields(bytes)? {
         match number {
-            1 => key = decode_string(wire.expect_bytes(field)?),
-            2 => found = Some(decode_value(field, wire)?),
+            1 => key = decode_string(raw.expect_bytes(field)?),
+            2 => found = Some(decode_value(field, raw)?),
             _ => {}
         }
     }
     Ok((key, found.unwrap_or(Value::Null)))
 }
 
-fn decode_value(field: &FieldDefinition, wire: WireValue) -> Result<Value, ProtobufError> {
+fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, ProtobufError> {
     Ok(match field.of {
-        FieldType::Text => decode_string(wire.expect_bytes(field)?).into(),
-        FieldType::Bool => (wire.expect_number(field)? != 0).into(),
-        FieldType::Integer => wire.expect_number(field)?.cast_signed().into(),
-        FieldType::Double => f64::from_bits(wire.expect_number(field)?).into(),
-        FieldType::Bytes => encode_base64(wire.expect_bytes(field)?).into(),
-        FieldType::Time => decode_time(wire.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%SZ")?,
-        FieldType::MicroTime => decode_time(wire.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%S%.6fZ")?,
-        FieldType::Quantity => decode_first_string(wire.expect_bytes(field)?)?,
-        FieldType::IntOrText => decode_int_or_string(wire.expect_bytes(field)?)?,
+        FieldType::Text => decode_string(raw.expect_bytes(field)?).into(),
+        FieldType::Bool => (raw.expect_number(field)? != 0).into(),
+        FieldType::Integer => raw.expect_number(field)?.cast_signed().into(),
+        FieldType::Double => f64::from_bits(raw.expect_number(field)?).into(),
+        FieldType::Bytes => encode_base64(raw.expect_bytes(field)?).into(),
+        FieldType::Time => decode_time(raw.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%SZ")?,
+        FieldType::MicroTime => decode_time(raw.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%S%.6fZ")?,
+        FieldType::Quantity => {
+            let inner = byte_fields(raw.expect_bytes(field)?)?;
+            inner.first().map_or(Value::Null, |text| decode_string(text).into())
+        }
+        FieldType::IntOrText => decode_int_or_string(raw.expect_bytes(field)?)?,
         FieldType::Json => {
-            let inner = split_fields(wire.expect_bytes(field)?)?;
-            let raw = inner.into_iter().find_map(|(_, wire)| match wire {
-                WireValue::Bytes(bytes) => Some(bytes),
-                WireValue::Number(_) => None,
-            });
-            serde_json::from_slice(raw.unwrap_or_default()).unwrap_or(Value::Null)
+            let inner = byte_fields(raw.expect_bytes(field)?)?;
+            let json = inner.first().copied().unwrap_or_default();
+            serde_json::from_slice(json).unwrap_or(Value::Null)
         }
         FieldType::Texts => {
-            let inner = split_fields(wire.expect_bytes(field)?)?;
-            let texts = inner.into_iter().filter_map(|(_, wire)| match wire {
-                WireValue::Bytes(bytes) => Some(Value::from(decode_string(bytes))),
-                WireValue::Number(_) => None,
-            });
-            texts.collect()
+            byte_fields(raw.expect_bytes(field)?)?.into_iter().map(decode_string).collect()
         }
         FieldType::Message(name) => match MESSAGES.get(name) {
-            Some(message) => Value::Object(decode_message(message, wire.expect_bytes(field)?)?),
+            Some(message) => Value::Object(decode_message(message, raw.expect_bytes(field)?)?),
             None => Value::Null,
         },
     })
@@ -284,18 +269,19 @@ fn decode_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn decode_first_string(bytes: &[u8]) -> Result<Value, ProtobufError> {
-    let found = split_fields(bytes)?.into_iter().find_map(|(_, wire)| match wire {
-        WireValue::Bytes(bytes) => Some(decode_string(bytes)),
+/// Returns the contents of a message's length-delimited fields.
+fn byte_fields(message: &[u8]) -> Result<Vec<&[u8]>, ProtobufError> {
+    let found = split_fields(message)?.into_iter().filter_map(|(_, raw)| match raw {
+        WireValue::Bytes(bytes) => Some(bytes),
         WireValue::Number(_) => None,
     });
-    Ok(found.map_or(Value::Null, Value::from))
+    Ok(found.collect())
 }
 
 fn decode_time(bytes: &[u8], form: &str) -> Result<Value, ProtobufError> {
     let (mut seconds, mut nanos, mut given) = (0, 0, false);
-    for (number, wire) in split_fields(bytes)? {
-        if let WireValue::Number(value) = wire {
+    for (number, raw) in split_fields(bytes)? {
+        if let WireValue::Number(value) = raw {
             given = true;
             match number {
                 1 => seconds = value.cast_signed(),
@@ -310,8 +296,8 @@ fn decode_time(bytes: &[u8], form: &str) -> Result<Value, ProtobufError> {
 
 fn decode_int_or_string(bytes: &[u8]) -> Result<Value, ProtobufError> {
     let (mut is_text, mut number_value, mut text_value) = (false, 0, String::new());
-    for (number, wire) in split_fields(bytes)? {
-        match (number, wire) {
+    for (number, raw) in split_fields(bytes)? {
+        match (number, raw) {
             (1, WireValue::Number(kind)) => is_text = kind == 1,
             (2, WireValue::Number(value)) => number_value = value.cast_signed(),
             (3, WireValue::Bytes(bytes)) => text_value = decode_string(bytes),
@@ -350,7 +336,7 @@ fn split_fields(mut bytes: &[u8]) -> Result<Vec<(u64, WireValue<'_>)>, ProtobufE
     let mut found = Vec::new();
     while !bytes.is_empty() {
         let tag = read_varint(&mut bytes)?;
-        let wire = match tag & 7 {
+        let raw = match tag & 7 {
             0 => WireValue::Number(read_varint(&mut bytes)?),
             1 => WireValue::Number(u64::from_le_bytes(
                 take_bytes(&mut bytes, 8)?.try_into().unwrap_or([0; 8]),
@@ -366,7 +352,7 @@ fn split_fields(mut bytes: &[u8]) -> Result<Vec<(u64, WireValue<'_>)>, ProtobufE
             }
             other => return Err(ProtobufError::WrongWireType(other, (tag >> 3).to_string())),
         };
-        found.push((tag >> 3, wire));
+        found.push((tag >> 3, raw));
     }
     Ok(found)
 }
@@ -440,10 +426,8 @@ mod tests {
         let volume = [bytes_field(1, b"files"), bytes_field(2, &bytes_field(19, &source))].concat();
         let pod = protobuf_body("v1", "Pod", &bytes_field(2, &bytes_field(1, &volume)));
         let pod = to_json(&pod).expect("readable");
-        assert_eq!(
-            pod["spec"]["volumes"],
-            json!([{"name": "files", "configMap": {"name": "settings"}}])
-        );
+        let expected = json!([{"name": "files", "configMap": {"name": "settings"}}]);
+        assert_eq!(pod["spec"]["volumes"], expected);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! Invariants: an empty parameter is treated as absent, as in kube-apiserver.
 
-use crate::api::{ApiError, StatusCause};
+use crate::api::{ApiError, ApiResult, StatusCause};
 
 /// The `fieldValidation` option: how the API server handles unknown and duplicate fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,12 +24,8 @@ impl Query {
     pub(crate) fn parse(query: Option<&str>) -> Self {
         let pairs = query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
         let decode = |text: &str| percent_decode(&text.replace('+', " "));
-        Self(
-            pairs
-                .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-                .map(|(name, value)| (decode(name), decode(value)))
-                .collect(),
-        )
+        let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        Self(pairs.map(|(name, value)| (decode(name), decode(value))).collect())
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
@@ -49,19 +45,16 @@ impl Query {
         found.is_some_and(|(_, value)| !matches!(value.as_str(), "false" | "0" | "False"))
     }
 
-    /// Parses the parameter `name` as a signed integer.
-    pub(crate) fn get_integer(&self, name: &str) -> Result<Option<i64>, ApiError> {
+    pub(crate) fn get_integer(&self, name: &str) -> ApiResult<Option<i64>> {
         let parse = |text: &str| {
-            text.parse().map_err(|_| {
-                let why = format!("strconv.ParseInt: parsing {text:?}: invalid syntax");
-                ApiError::bad_request(why)
-            })
+            let why = || format!("strconv.ParseInt: parsing {text:?}: invalid syntax");
+            text.parse().map_err(|_| ApiError::bad_request(why()))
         };
         self.get(name).map(parse).transpose()
     }
 
     /// Parses the `resourceVersion` parameter as a store revision.
-    pub(crate) fn resource_version(&self) -> Result<Option<u64>, ApiError> {
+    pub(crate) fn resource_version(&self) -> ApiResult<Option<u64>> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
                 ApiError::bad_request(format!(
@@ -73,7 +66,7 @@ impl Query {
     }
 
     /// Whether the request has `dryRun=All`. `options` is the kind to name in errors, such as `CreateOptions`.
-    pub(crate) fn is_dry_run(&self, options: &str) -> Result<bool, ApiError> {
+    pub(crate) fn is_dry_run(&self, options: &str) -> ApiResult<bool> {
         match self.get("dryRun") {
             None => Ok(false),
             Some("All") => Ok(true),
@@ -85,7 +78,7 @@ impl Query {
         }
     }
 
-    pub(crate) fn field_validation(&self, options: &str) -> Result<FieldValidation, ApiError> {
+    pub(crate) fn field_validation(&self, options: &str) -> ApiResult<FieldValidation> {
         match self.get("fieldValidation") {
             None | Some("Warn") => Ok(FieldValidation::Warn),
             Some("Ignore") => Ok(FieldValidation::Ignore),

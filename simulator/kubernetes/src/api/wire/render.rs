@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer, ser::SerializeMap};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{
     response::{IncludeObject, ResponseFormat, encode_json},
@@ -22,15 +22,14 @@ pub(crate) struct ListMeta {
 
 impl ListMeta {
     fn to_json(&self) -> Value {
-        let mut meta = Map::new();
-        meta.insert("resourceVersion".into(), self.revision.to_string().into());
+        let mut meta = json!({"resourceVersion": self.revision.to_string()});
         if let Some(next) = &self.next {
-            meta.insert("continue".into(), next.as_str().into());
+            meta["continue"] = next.as_str().into();
         }
         if let Some(remaining) = self.remaining {
-            meta.insert("remainingItemCount".into(), remaining.into());
+            meta["remainingItemCount"] = remaining.into();
         }
-        meta.into()
+        meta
     }
 }
 
@@ -69,18 +68,14 @@ impl Renderer {
                 "metadata": meta.to_json(), "items": objects.map(partial_object_metadata).collect::<Vec<_>>(),
             })),
             ResponseFormat::Whole => {
-                let typed = crate::api::resource::is_built_in(r);
-                let items: Vec<ListItem> =
-                    objects.map(|object| ListItem { object, bare: typed }).collect();
+                let bare = crate::api::resource::is_built_in(r);
                 let list = ObjectList {
                     kind: format!("{}List", r.kind),
                     api_version: r.api_version(),
                     metadata: meta.to_json(),
-                    items,
+                    items: objects.map(|object| ListItem { object, bare }).collect(),
                 };
-                serde_json::to_vec(&list)
-                    .expect("a list of JSON values can always be serialized")
-                    .into()
+                serde_json::to_vec(&list).expect("JSON values can always be serialized").into()
             }
         }
     }
@@ -100,17 +95,16 @@ impl Renderer {
         meta: Value,
         objects: impl Iterator<Item = &'a Value>,
     ) -> Value {
-        let rows: Vec<Value> = objects
-            .map(|object| {
-                let mut row = json!({"cells": self.printer.row_cells(now, object)});
-                match included {
-                    IncludeObject::Nothing => {}
-                    IncludeObject::Metadata => row["object"] = partial_object_metadata(object),
-                    IncludeObject::Object => row["object"] = object.clone(),
-                }
-                row
-            })
-            .collect();
+        let mut rows = Vec::new();
+        for object in objects {
+            let mut row = json!({"cells": self.printer.row_cells(now, object)});
+            match included {
+                IncludeObject::Nothing => {}
+                IncludeObject::Metadata => row["object"] = partial_object_metadata(object),
+                IncludeObject::Object => row["object"] = object.clone(),
+            }
+            rows.push(row);
+        }
         json!({
             "kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": meta,
             "columnDefinitions": self.printer.column_definitions(), "rows": rows,

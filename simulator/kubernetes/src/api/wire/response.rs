@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::api::ApiError;
+use crate::api::{ApiError, ApiResult};
 
 /// A request: method, path with query, headers, and the whole body.
 pub type Request = http::Request<Bytes>;
@@ -11,11 +11,8 @@ pub type Request = http::Request<Bytes>;
 /// A complete, non-streaming HTTP response.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// HTTP status code.
     pub code: u16,
-    /// Media type of the body.
     pub content_type: &'static str,
-    /// The encoded response body.
     pub body: Bytes,
     /// Texts for `Warning` headers.
     pub warnings: Vec<String>,
@@ -24,13 +21,11 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Creates a response with a JSON body.
     #[must_use]
     pub fn json(code: u16, body: &Value) -> Self {
         Self::from_bytes(code, "application/json", encode_json(body))
     }
 
-    /// Creates a response with a plain text body.
     #[must_use]
     pub fn text(code: u16, body: impl Into<String>) -> Self {
         Self::from_bytes(code, "text/plain; charset=utf-8", Bytes::from(body.into()))
@@ -48,20 +43,16 @@ impl Reply {
 }
 
 impl From<ApiError> for Reply {
-    fn from(refusal: ApiError) -> Self {
-        if refusal.is_page_not_found() {
+    fn from(error: ApiError) -> Self {
+        if error.is_page_not_found() {
             return Self::text(404, "404 page not found\n");
         }
-        let retry = refusal.details().and_then(|details| details["retryAfterSeconds"].as_u64());
-        Self {
-            retry_after: retry,
-            warnings: refusal.warnings.clone(),
-            ..Self::json(refusal.code, &refusal.to_status())
-        }
+        let retry_after = error.details().and_then(|it| it["retryAfterSeconds"].as_u64());
+        let reply = Self::json(error.code, &error.to_status());
+        Self { retry_after, warnings: error.warnings, ..reply }
     }
 }
 
-/// Serializes a value as JSON.
 pub(crate) fn encode_json(value: &Value) -> Bytes {
     serde_json::to_vec(value).expect("a JSON value can always be serialized").into()
 }
@@ -87,7 +78,7 @@ pub(crate) enum IncludeObject {
 
 impl ResponseFormat {
     /// Returns the first supported format in an `Accept` header.
-    pub(crate) fn negotiate(accept: &str, include: Option<&str>) -> Result<Self, ApiError> {
+    pub(crate) fn negotiate(accept: &str, include: Option<&str>) -> ApiResult<Self> {
         let included = match include {
             Some("None") => IncludeObject::Nothing,
             Some("Object") => IncludeObject::Object,
@@ -120,7 +111,7 @@ impl ResponseFormat {
                     form = Some(Self::Metadata);
                 }
                 ("as", _) => form = None,
-                ("v", wanted) => version = wanted,
+                ("v", requested) => version = requested,
                 _ => {}
             }
         }
@@ -135,20 +126,15 @@ mod tests {
     #[test]
     fn first_supported_format_is_chosen() {
         let table = ResponseFormat::Table(IncludeObject::Metadata);
+        let (whole, metadata) = (ResponseFormat::Whole, ResponseFormat::Metadata);
         for (accept, expected) in [
-            ("", Some(ResponseFormat::Whole)),
-            ("*/*", Some(ResponseFormat::Whole)),
-            ("application/json", Some(ResponseFormat::Whole)),
-            ("application/vnd.kubernetes.protobuf,application/json", Some(ResponseFormat::Whole)),
+            ("", Some(whole)),
+            ("*/*", Some(whole)),
+            ("application/json", Some(whole)),
+            ("application/vnd.kubernetes.protobuf,application/json", Some(whole)),
             ("application/json;as=Table;v=v1;g=meta.k8s.io,application/json", Some(table)),
-            (
-                "application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json",
-                Some(ResponseFormat::Whole),
-            ),
-            (
-                "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
-                Some(ResponseFormat::Metadata),
-            ),
+            ("application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json", Some(whole)),
+            ("application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", Some(metadata)),
             ("application/vnd.kubernetes.protobuf", None),
             ("text/html", None),
         ] {

@@ -42,10 +42,10 @@ pub async fn serve(
     clock: Clock,
     trace: Trace,
 ) {
-    let shell = HttpServer { api, clock, trace };
-    let connections = accept_connections(&shell, &mut *listener);
+    let server = HttpServer { api, clock, trace };
+    let connections = accept_connections(&server, &mut *listener);
     let controllers = async {
-        shell.run_controllers().await;
+        server.run_controllers().await;
         std::future::pending().await
     };
     tokio::select! {
@@ -55,18 +55,18 @@ pub async fn serve(
     }
 }
 
-async fn accept_connections(shell: &HttpServer, listener: &mut dyn Listener) {
+async fn accept_connections(server: &HttpServer, listener: &mut dyn Listener) {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased;
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    let shell = shell.clone();
+                    let server = server.clone();
                     connections.push(async move {
                         let service = service_fn(move |request| {
-                            let shell = shell.clone();
-                            async move { shell.handle_request(request).await }
+                            let server = server.clone();
+                            async move { server.handle_request(request).await }
                         });
                         // Connection errors affect only that client and are ignored.
                         let _ = http1::Builder::new()
@@ -75,8 +75,8 @@ async fn accept_connections(shell: &HttpServer, listener: &mut dyn Listener) {
                             .await;
                     });
                 }
-                Err(broken) => {
-                    shell.trace.record("api", format_args!("failed to accept: {broken}"));
+                Err(error) => {
+                    server.trace.record("api", format_args!("failed to accept: {error}"));
                     break;
                 }
             },
@@ -87,30 +87,26 @@ async fn accept_connections(shell: &HttpServer, listener: &mut dyn Listener) {
 }
 
 impl HttpServer {
-    /// Reads the request body, passes the request to the API server and builds the response.
-    ///
-    /// # Errors
-    ///
     /// Fails if the body is cut off. Like kube-apiserver, the server then closes the connection without a response.
     async fn handle_request(
         &self,
         request: http::Request<Incoming>,
     ) -> io::Result<Response<ResponseBody>> {
         let (head, body) = request.into_parts();
-        let answer = match Limited::new(body, MAX_BODY_BYTES).collect().await {
+        let response = match Limited::new(body, MAX_BODY_BYTES).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(head, body.to_bytes());
                 self.wait_until_ready(&request).await;
-                let answer = self.api.lock().handle(self.clock.now(), &request);
-                self.trace_request(&request, answer.code());
-                answer
+                let response = self.api.lock().handle(self.clock.now(), &request);
+                self.trace_request(&request, response.code());
+                response
             }
-            Err(wrong) if wrong.is::<http_body_util::LengthLimitError>() => {
+            Err(error) if error.is::<http_body_util::LengthLimitError>() => {
                 ApiResponse::Reply(ApiError::too_large(MAX_BODY_BYTES).into())
             }
-            Err(broken) => return Err(io::Error::other(broken)),
+            Err(error) => return Err(io::Error::other(error)),
         };
-        Ok(match answer {
+        Ok(match response {
             ApiResponse::Reply(reply) => reply_to_response(reply),
             ApiResponse::Watch(watch) => self.watch_response(watch),
         })
@@ -158,10 +154,8 @@ impl HttpServer {
     fn trace_request(&self, request: &Request, code: u16) {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
         let mut line = format!("{} {path} by {} → {code}", request.method(), client_name(request));
-        let manager = request
-            .uri()
-            .query()
-            .and_then(|query| query.split('&').find_map(|part| part.strip_prefix("fieldManager=")));
+        let query = request.uri().query().unwrap_or_default();
+        let manager = query.split('&').find_map(|part| part.strip_prefix("fieldManager="));
         if let Some(manager) = manager.filter(|manager| *manager != client_name(request)) {
             let _ = write!(line, " ({manager})");
         }
@@ -172,25 +166,28 @@ impl HttpServer {
         let changed = self.api.lock().subscribe_revisions();
         let state = (self.clone(), watch, changed, None, false);
         let events = futures::stream::unfold(state, |state| async move {
-            let (shell, mut watch, mut changed, mut wake, mut over) = state;
+            let (server, mut watch, mut changed, mut wake, mut finished) = state;
             loop {
-                if over {
+                if finished {
                     return None;
                 }
                 if let Some(at) = wake.take() {
                     tokio::select! {
                         biased;
                         gone = changed.changed() => if gone.is_err() { return None },
-                        () = tokio::time::sleep_until(shell.clock.instant_of(at)) => {}
+                        () = tokio::time::sleep_until(server.clock.instant_of(at)) => {}
                     }
                 }
                 changed.mark_unchanged();
-                let step = watch.step(&shell.api.lock(), shell.clock.now());
+                let step = watch.step(&server.api.lock(), server.clock.now());
                 wake = step.next;
-                over = step.next.is_none();
+                finished = step.next.is_none();
                 if !step.lines.is_empty() {
                     let lines: Bytes = step.lines.concat().into();
-                    return Some((Ok(Frame::data(lines)), (shell, watch, changed, wake, over)));
+                    return Some((
+                        Ok(Frame::data(lines)),
+                        (server, watch, changed, wake, finished),
+                    ));
                 }
             }
         });

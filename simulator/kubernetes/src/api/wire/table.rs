@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    api::{Resource, custom::PrinterColumn, kinds::Kind},
+    api::{custom::PrinterColumn, jsonpath::plain_text, kinds::Kind},
     object::Meta,
 };
 
@@ -24,15 +24,6 @@ pub(crate) enum TablePrinter {
 }
 
 impl TablePrinter {
-    pub(crate) fn built_in(r: &Resource) -> Self {
-        Self::BuiltIn(r.rules)
-    }
-
-    pub(crate) fn custom(columns: &[PrinterColumn]) -> Self {
-        Self::Custom(columns.into())
-    }
-
-    /// Returns the table's `columnDefinitions`.
     pub(crate) fn column_definitions(&self) -> Vec<Value> {
         let name = json!({
             "name": "Name", "type": "string", "format": "name", "priority": 0,
@@ -67,7 +58,6 @@ impl TablePrinter {
         }
     }
 
-    /// Returns the cells of the table row for `object`.
     pub(crate) fn row_cells(&self, now: Timestamp, object: &Value) -> Vec<Value> {
         // A watch bookmark has only a `resourceVersion`, so its cells are empty.
         if object.name().is_empty() {
@@ -93,15 +83,7 @@ fn custom_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -> Value 
             number.as_i64().map_or_else(|| Value::Number(number.clone()), Value::from)
         }
         ("integer" | "number" | "boolean", [first, ..]) if !first.is_string() => (*first).clone(),
-        ("string", [Value::String(text)]) => text.as_str().into(),
-        (_, [Value::String(text)]) => text.as_str().into(),
-        (_, many) => {
-            let texts = many.iter().map(|value| match value {
-                Value::String(text) => text.clone(),
-                other => other.to_string(),
-            });
-            texts.collect::<Vec<_>>().join(" ").into()
-        }
+        (_, all) => all.iter().copied().map(plain_text).collect::<Vec<_>>().join(" ").into(),
     }
 }
 

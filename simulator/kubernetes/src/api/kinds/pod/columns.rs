@@ -55,9 +55,8 @@ fn status_text(pod: &Value) -> String {
     }
     let phase = text_or(&status["reason"], text_or(&status["phase"], "Unknown"));
     let mut reason = phase.to_owned();
-    let (mut running, mut gated) = (false, false);
-    for container in array_items(&status["containerStatuses"]).collect::<Vec<_>>().into_iter().rev()
-    {
+    let mut running = false;
+    for container in status.items("/containerStatuses").iter().rev() {
         let state = &container["state"];
         if let Some(waiting) = state["waiting"]["reason"].as_str().filter(|r| !r.is_empty()) {
             waiting.clone_into(&mut reason);
@@ -67,7 +66,7 @@ fn status_text(pod: &Value) -> String {
             running = true;
         }
     }
-    gated |= array_items(&status["conditions"]).any(|condition| {
+    let gated = array_items(&status["conditions"]).any(|condition| {
         condition["type"] == "PodScheduled" && condition["reason"] == "SchedulingGated"
     });
     if gated {
@@ -130,14 +129,10 @@ fn format_readiness_gates(pod: &Value) -> String {
     if gates.is_empty() {
         return "<none>".to_owned();
     }
-    let open = gates
-        .iter()
-        .filter(|gate| {
-            array_items(&pod["status"]["conditions"]).any(|condition| {
-                condition["type"] == gate["conditionType"] && condition["status"] == "True"
-            })
-        })
-        .count();
+    let conditions = pod.items("/status/conditions");
+    let is_true =
+        |kind: &Value| conditions.iter().any(|it| it["type"] == *kind && it["status"] == "True");
+    let open = gates.iter().filter(|gate| is_true(&gate["conditionType"])).count();
     format!("{open}/{}", gates.len())
 }
 
@@ -164,17 +159,13 @@ mod tests {
         });
         let status =
             |container: &Value| json!({"phase": "Running", "containerStatuses": [container]});
+        let deleted = json!({"deletionTimestamp": "2026-01-01T00:05:00Z"});
+        let terminating = json!({"metadata": deleted, "status": status(&running)});
         for (pod, expected) in [
             (json!({"status": status(&running)}), ["1/1", "Running", "0", "5m"]),
             (json!({"status": status(&crashed)}), ["0/1", "CrashLoopBackOff", "3 (60s ago)", "5m"]),
             (json!({"status": {"phase": "Pending"}}), ["0/1", "Pending", "0", "5m"]),
-            (
-                json!({
-                    "metadata": {"deletionTimestamp": "2026-01-01T00:05:00Z"},
-                    "status": status(&running),
-                }),
-                ["1/1", "Terminating", "0", "5m"],
-            ),
+            (terminating, ["1/1", "Terminating", "0", "5m"]),
         ] {
             assert_eq!(row(pod), expected);
         }

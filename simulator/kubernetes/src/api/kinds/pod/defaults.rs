@@ -1,12 +1,9 @@
 //! Default values for pods and pod templates. Applying them is idempotent.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::api::kinds::{ensure_object, list_objects_mut, object_field_mut, set_if_empty};
+use crate::api::kinds::{Fields, ensure_object, list_objects_mut, object_field_mut, set_if_empty};
 
-type JsonObject = Map<String, Value>;
-
-/// Sets the default values of a pod.
 pub(super) fn set_pod_defaults(object: &mut Value) {
     let spec = ensure_object(&mut object["spec"]);
     set_spec_defaults(spec);
@@ -26,12 +23,11 @@ pub(super) fn set_pod_defaults(object: &mut Value) {
     }
 }
 
-/// Sets the default values of a pod template.
 pub(crate) fn set_template_defaults(object: &mut Value) {
     set_spec_defaults(ensure_object(&mut object["spec"]));
 }
 
-fn set_spec_defaults(spec: &mut JsonObject) {
+fn set_spec_defaults(spec: &mut Fields) {
     set_if_empty(spec, "restartPolicy", "Always");
     set_if_empty(spec, "dnsPolicy", "ClusterFirst");
     set_if_empty(spec, "terminationGracePeriodSeconds", 30);
@@ -46,7 +42,7 @@ fn set_spec_defaults(spec: &mut JsonObject) {
     list_objects_mut(spec, "volumes").for_each(set_volume_defaults);
 }
 
-fn set_container_defaults(container: &mut JsonObject) {
+fn set_container_defaults(container: &mut Fields) {
     let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
     let policy = if uses_latest_tag(image) { "Always" } else { "IfNotPresent" };
     set_if_empty(container, "imagePullPolicy", policy);
@@ -57,10 +53,8 @@ fn set_container_defaults(container: &mut JsonObject) {
         set_if_empty(port, "protocol", "TCP");
     }
     for variable in list_objects_mut(container, "env") {
-        if let Some(reference) = object_field_mut(variable, "valueFrom")
-            .and_then(|from| object_field_mut(from, "fieldRef"))
-        {
-            set_if_empty(reference, "apiVersion", "v1");
+        if let Some(source) = object_field_mut(variable, "valueFrom") {
+            set_field_ref_defaults(source);
         }
     }
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
@@ -85,7 +79,7 @@ fn uses_latest_tag(image: &str) -> bool {
     name.split_once(':').is_none_or(|(_, tag)| tag == "latest")
 }
 
-fn set_probe_defaults(probe: &mut JsonObject) {
+fn set_probe_defaults(probe: &mut Fields) {
     for (name, value) in [
         ("timeoutSeconds", 1),
         ("periodSeconds", 10),
@@ -102,14 +96,14 @@ fn set_probe_defaults(probe: &mut JsonObject) {
     }
 }
 
-fn set_http_get_defaults(handler: &mut JsonObject) {
+fn set_http_get_defaults(handler: &mut Fields) {
     if let Some(get) = object_field_mut(handler, "httpGet") {
         set_if_empty(get, "path", "/");
         set_if_empty(get, "scheme", "HTTP");
     }
 }
 
-fn set_volume_defaults(volume: &mut JsonObject) {
+fn set_volume_defaults(volume: &mut Fields) {
     if volume.keys().all(|name| name == "name") {
         volume.insert("emptyDir".to_owned(), json!({}));
     }
@@ -137,11 +131,13 @@ fn set_volume_defaults(volume: &mut JsonObject) {
     }
 }
 
-fn set_downward_api_defaults(downward: &mut JsonObject) {
-    for item in list_objects_mut(downward, "items") {
-        if let Some(reference) = object_field_mut(item, "fieldRef") {
-            set_if_empty(reference, "apiVersion", "v1");
-        }
+fn set_downward_api_defaults(downward: &mut Fields) {
+    list_objects_mut(downward, "items").for_each(set_field_ref_defaults);
+}
+
+fn set_field_ref_defaults(source: &mut Fields) {
+    if let Some(reference) = object_field_mut(source, "fieldRef") {
+        set_if_empty(reference, "apiVersion", "v1");
     }
 }
 

@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::api::{StatusCause, kinds::array_items, names, quantity};
+use crate::api::{
+    StatusCause,
+    kinds::{array_items, check_not_negative, check_supported},
+    names, quantity,
+};
 
 const VALID_PORTS: std::ops::RangeInclusive<i64> = 1..=65535;
 const PROBE_HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
@@ -24,21 +28,15 @@ pub(crate) fn validate(spec: &Value, at: &str) -> Vec<StatusCause> {
             check_container(container, &at, &volumes, &mut seen, &mut causes);
         }
     }
-    let policy = spec["restartPolicy"].as_str().unwrap_or_default();
     let policies = ["Always", "OnFailure", "Never"];
-    if !policies.contains(&policy) {
-        causes.push(StatusCause::unsupported(format!("{at}.restartPolicy"), policy, &policies));
-    }
-    let policy = spec["dnsPolicy"].as_str().unwrap_or_default();
+    check_supported(&spec["restartPolicy"], &format!("{at}.restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
-    if !policies.contains(&policy) {
-        causes.push(StatusCause::unsupported(format!("{at}.dnsPolicy"), policy, &policies));
-    }
+    check_supported(&spec["dnsPolicy"], &format!("{at}.dnsPolicy"), &policies, &mut causes);
     for field in ["hostname", "subdomain"] {
         if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty())
-            && let Some(wrong) = names::check_dns_label(name)
+            && let Some(why) = names::check_dns_label(name)
         {
-            causes.push(StatusCause::invalid(format!("{at}.{field}"), format!("{name:?}"), wrong));
+            causes.push(StatusCause::invalid_text(format!("{at}.{field}"), name, why));
         }
     }
     causes
@@ -52,14 +50,8 @@ fn check_volumes<'a>(
     let mut known = BTreeSet::new();
     for (index, volume) in array_items(&spec["volumes"]).enumerate() {
         let at = format!("{at}.volumes[{index}]");
-        let sources: Vec<&String> = volume
-            .as_object()
-            .into_iter()
-            .flatten()
-            .map(|(field, _)| field)
-            .filter(|field| *field != "name")
-            .collect();
-        for extra in sources.iter().skip(1) {
+        let fields = volume.as_object().into_iter().flatten();
+        for (extra, _) in fields.filter(|(field, _)| *field != "name").skip(1) {
             let at = format!("{at}.{extra}");
             causes.push(StatusCause::forbidden(at, "may not specify more than 1 volume type"));
         }
@@ -75,8 +67,8 @@ fn check_volumes<'a>(
 fn check_dns_label(name: &str, at: &str, causes: &mut Vec<StatusCause>) {
     if name.is_empty() {
         causes.push(StatusCause::required(at, ""));
-    } else if let Some(wrong) = names::check_dns_label(name) {
-        causes.push(StatusCause::invalid(at, format!("{name:?}"), wrong));
+    } else if let Some(why) = names::check_dns_label(name) {
+        causes.push(StatusCause::invalid_text(at, name, why));
     }
 }
 
@@ -99,11 +91,8 @@ fn check_container<'a>(
     check_env_vars(container, at, causes);
     check_mounts(container, at, volumes, causes);
     check_resources(&container["resources"], at, causes);
-    let policy = container["imagePullPolicy"].as_str().unwrap_or_default();
-    let policies = ["Always", "IfNotPresent", "Never"];
-    if !policies.contains(&policy) {
-        causes.push(StatusCause::unsupported(format!("{at}.imagePullPolicy"), policy, &policies));
-    }
+    let (policy, policies) = (&container["imagePullPolicy"], ["Always", "IfNotPresent", "Never"]);
+    check_supported(policy, &format!("{at}.imagePullPolicy"), &policies, causes);
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if container[name].is_object() {
             check_probe(&container[name], &format!("{at}.{name}"), name, causes);
@@ -117,18 +106,15 @@ fn check_resources(resources: &Value, at: &str, causes: &mut Vec<StatusCause>) {
     for kind in ["limits", "requests"] {
         let amounts = resources[kind].as_object().into_iter().flatten();
         for (name, value) in amounts.filter(|(_, value)| amount(value) < Some(0)) {
-            causes.push(StatusCause::invalid(
-                format!("{at}.resources.{kind}[{name}]"),
-                value,
-                "must be greater than or equal to 0",
-            ));
+            let at = format!("{at}.resources.{kind}[{name}]");
+            causes.push(StatusCause::invalid(at, value, "must be greater than or equal to 0"));
         }
     }
     let requests = resources["requests"].as_object().into_iter().flatten();
     for (name, request) in requests {
         let limit = &resources["limits"][name];
-        if let (Some(asked), Some(most)) = (amount(request), amount(limit))
-            && asked > most
+        if let (Some(requested), Some(most)) = (amount(request), amount(limit))
+            && requested > most
         {
             let limit = limit.as_str().unwrap_or_default();
             let why = format!("must be less than or equal to {name} limit of {limit}");
@@ -165,7 +151,7 @@ fn check_env_vars(container: &Value, at: &str, causes: &mut Vec<StatusCause>) {
             causes.push(StatusCause::required(format!("{at}.name"), ""));
         } else if !name.chars().all(printable) {
             let why = "a valid environment variable name must consist only of printable ASCII characters other than '='";
-            causes.push(StatusCause::invalid(format!("{at}.name"), format!("{name:?}"), why));
+            causes.push(StatusCause::invalid_text(format!("{at}.name"), name, why));
         }
         let valued = variable["value"].as_str().is_some_and(|value| !value.is_empty());
         if valued && variable["valueFrom"].is_object() {
@@ -196,7 +182,7 @@ fn check_mounts(
             causes.push(StatusCause::required(format!("{at}.mountPath"), ""));
         } else if !seen.insert(path) {
             let why = "must be unique";
-            causes.push(StatusCause::invalid(format!("{at}.mountPath"), format!("{path:?}"), why));
+            causes.push(StatusCause::invalid_text(format!("{at}.mountPath"), path, why));
         }
     }
 }
@@ -214,10 +200,7 @@ fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<StatusCause
         "failureThreshold",
     ];
     for field in timings {
-        if let Some(value) = probe[field].as_i64().filter(|value| *value < 0) {
-            let why = "must be greater than or equal to 0";
-            causes.push(StatusCause::invalid(format!("{at}.{field}"), value, why));
-        }
+        check_not_negative(&probe[field], &format!("{at}.{field}"), causes);
     }
     let successes = probe["successThreshold"].as_i64().unwrap_or(1);
     if name != "readinessProbe" && successes != 1 {
@@ -228,22 +211,23 @@ fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<StatusCause
 /// Validates a pod update. Only images, tolerations and `activeDeadlineSeconds` may change.
 pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
     let tolerations = check_tolerations(&pod["spec"], &live["spec"]);
-    let others =
+    let immutable =
         (reset_mutable_fields(pod, live) != live["spec"]).then(|| immutable_spec_error(pod, live));
-    tolerations.into_iter().chain(others).collect()
+    tolerations.into_iter().chain(immutable).collect()
 }
 
 /// Checks that an update only adds tolerations or changes their `tolerationSeconds`.
 fn check_tolerations(spec: &Value, live: &Value) -> Option<StatusCause> {
-    let whom = |toleration: &Value| {
-        let mut whom = toleration.clone();
-        if let Some(whom) = whom.as_object_mut() {
-            whom.remove("tolerationSeconds");
+    let identity = |toleration: &Value| {
+        let mut identity = toleration.clone();
+        if let Some(identity) = identity.as_object_mut() {
+            identity.remove("tolerationSeconds");
         }
-        whom
+        identity
     };
-    let kept =
-        |before: &Value| array_items(&spec["tolerations"]).any(|it| whom(it) == whom(before));
+    let kept = |before: &Value| {
+        array_items(&spec["tolerations"]).any(|it| identity(it) == identity(before))
+    };
     let why = "existing toleration can not be modified except its tolerationSeconds";
     let all_kept = array_items(&live["tolerations"]).all(kept);
     (!all_kept).then(|| StatusCause::forbidden("spec.tolerations", why))
@@ -271,17 +255,13 @@ fn reset_mutable_fields(pod: &Value, live: &Value) -> Value {
             }
         }
     }
-    for field in ["activeDeadlineSeconds", "tolerations"] {
-        let before = live["spec"].get(field).cloned();
-        if let Some(spec) = spec.as_object_mut() {
-            crate::api::metadata::set_or_remove(spec, field, before);
-        }
-    }
-    // Go treats an absent list and an empty one as equal.
     if let Some(spec) = spec.as_object_mut() {
-        spec.retain(|field, value| {
-            !(live["spec"].get(field).is_none() && *value == Value::Array(Vec::new()))
-        });
+        let live = &live["spec"];
+        for field in ["activeDeadlineSeconds", "tolerations"] {
+            crate::api::metadata::set_or_remove(spec, field, live.get(field).cloned());
+        }
+        // Go treats an absent list and an empty one as equal.
+        spec.retain(|field, value| live.get(field).is_some() || *value != Value::Array(Vec::new()));
     }
     spec
 }
