@@ -112,14 +112,11 @@ fn replay(scenario: &Value) {
         let manager = step_manager(step, api_version, before.as_ref());
         if step["op"] == "apply" {
             let force = step["force"] == true;
-            let answer = apply(before.as_ref(), &step["body"], &manager, force, &schema);
-            match (answer, expected) {
+            let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
+            match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    assert_managers(
-                        &finalize_apply(before.as_ref(), &found, expected),
-                        expected,
-                        &what,
-                    );
+                    let settled = finalize_apply(before.as_ref(), &found, expected);
+                    assert_managers(&settled, expected, &what);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
                         structure.prune(&mut found);
@@ -139,7 +136,7 @@ fn replay(scenario: &Value) {
                 }
                 // A configuration that type-checks may still be rejected by validation.
                 (Ok(_), None) => assert_ne!(step["code"], 409, "{what}"),
-                (answer, _) => panic!("{what}: {answer:?}"),
+                (result, _) => panic!("{what}: {result:?}"),
             }
         } else {
             assert_patch_result(before.as_ref(), step, &schema, &what);
@@ -205,12 +202,12 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
     let (Some(before), Some(patch)) = (before, step.get("body")) else {
         return;
     };
-    let answer = match step["op"].as_str().unwrap() {
+    let result = match step["op"].as_str().unwrap() {
         "merge" => Ok(merge_patch(before, patch)),
         "json" => json_patch(before, patch),
         _ => strategic_merge_patch(before, patch, schema),
     };
-    match (answer, step.get("result")) {
+    match (result, step.get("result")) {
         (Ok(found), Some(expected)) => {
             let (found, expected) =
                 (without_server_metadata(&found), without_server_metadata(expected));
@@ -218,7 +215,7 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
             assert_same(&found, &intersect(&expected, &found), what);
         }
         (Err(error), None) => assert_eq!(error.to_string(), step["error"], "{what}"),
-        (answer, _) => panic!("{what}: {answer:?}"),
+        (result, _) => panic!("{what}: {result:?}"),
     }
 }
 
@@ -250,11 +247,13 @@ fn owners_and_patches_of_built_in_kinds_are_those_of_a_real_server() {
     scenarios.iter().for_each(replay);
 }
 
+fn format_cause(cause: &Value) -> String {
+    format!("{}: {}", cause["field"].as_str().unwrap(), cause["message"].as_str().unwrap())
+}
+
 fn object_for_case(case: &Value) -> Value {
     let mut object = json!({
-        "apiVersion": "schema-lab.example.com/v1",
-        "kind": "Check",
-        "metadata": {"name": "x"},
+        "apiVersion": "schema-lab.example.com/v1", "kind": "Check", "metadata": {"name": "x"},
     });
     if let Some(spec) = case.get("spec") {
         object["spec"] = spec.clone();
@@ -276,18 +275,8 @@ fn validation_defaults_and_pruning_are_those_of_a_real_server() {
         let old = case.get("old").map(|spec| object_for_case(&json!({"spec": spec})));
         let mut found: Vec<String> =
             schema.validate(&new, old.as_ref()).iter().map(ToString::to_string).collect();
-        let causes = case.get("causes").and_then(Value::as_array);
-        let mut expected: Vec<String> = causes
-            .into_iter()
-            .flatten()
-            .map(|cause| {
-                format!(
-                    "{}: {}",
-                    cause["field"].as_str().unwrap(),
-                    cause["message"].as_str().unwrap()
-                )
-            })
-            .collect();
+        let causes = case["causes"].as_array().into_iter().flatten();
+        let mut expected: Vec<String> = causes.map(format_cause).collect();
         if case["code"] == 400 {
             let unknown: Vec<_> =
                 unknown.iter().map(|path| format!("unknown field {path:?}")).collect();
@@ -313,13 +302,12 @@ fn validation_defaults_and_pruning_are_those_of_a_real_server() {
 fn schema_errors_match_those_of_a_real_server() {
     let cases: Vec<Value> = serde_json::from_str(REJECTED_SCHEMAS).unwrap();
     for case in cases {
-        let answer = StructuralSchema::from_crd(&case["schema"]);
+        let result = StructuralSchema::from_crd(&case["schema"]);
         let causes = case.get("causes").and_then(Value::as_array);
-        match (answer, causes.and_then(|causes| causes.first())) {
+        match (result, causes.and_then(|causes| causes.first())) {
             (Ok(_), None) => {}
             (Err(error), Some(cause)) => {
-                let text = |name: &str| cause[name].as_str().unwrap();
-                let expected = format!("{}: {}", text("field"), text("message"));
+                let expected = format_cause(cause);
                 let found = format!("spec.validation.{error}");
                 // The Go and Rust libraries word their errors for invalid expressions differently.
                 let until = ["isn't: ", "compilation failed: "];
@@ -327,7 +315,7 @@ fn schema_errors_match_those_of_a_real_server() {
                 let length = cut.unwrap_or(expected.len());
                 assert_eq!(found.get(..length), expected.get(..length), "{case}");
             }
-            (answer, _) => panic!("{case}: {answer:?}"),
+            (result, _) => panic!("{case}: {result:?}"),
         }
     }
 }

@@ -29,13 +29,11 @@ impl Comparison {
         }
     }
 
-    /// Returns the paths that were added or modified.
     pub(super) fn changed(&self) -> FieldSet {
         self.modified.union(&self.added)
     }
 }
 
-/// Compares two versions of an object.
 pub(super) fn compare(old: &Value, new: &Value, node: &TypeNode) -> Comparison {
     let mut comparer = Comparer::default();
     comparer.visit(Some(old), Some(new), node);

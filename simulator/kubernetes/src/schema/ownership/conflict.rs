@@ -55,16 +55,13 @@ fn conflict_message(conflicts: &[Conflict]) -> String {
     }
     let mut by_manager: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for conflict in conflicts {
-        let fields = by_manager.entry(&conflict.manager).or_default();
-        fields.push(&conflict.field);
+        by_manager.entry(&conflict.manager).or_default().push(&conflict.field);
     }
-    let lines: Vec<String> = by_manager
-        .iter()
-        .flat_map(|(manager, fields)| {
-            let fields = fields.iter().map(|field| format!("- {field}"));
-            std::iter::once(format!("conflicts with {manager}:")).chain(fields)
-        })
-        .collect();
+    let mut lines = Vec::new();
+    for (manager, fields) in by_manager {
+        lines.push(format!("conflicts with {manager}:"));
+        lines.extend(fields.iter().map(|field| format!("- {field}")));
+    }
     format!("Apply failed with {} conflicts: {}", conflicts.len(), lines.join("\n"))
 }
 

@@ -54,26 +54,18 @@ impl FieldSet {
     }
 
     fn collect_paths(&self, prefix: &Path, paths: &mut Vec<Path>) {
-        let below = |element: &PathElement| {
-            let mut path = prefix.clone();
-            path.0.push(element.clone());
-            path
-        };
         let members = self.children.iter().filter(|(_, child)| child.member);
-        paths.extend(members.map(|(element, _)| below(element)));
+        paths.extend(members.map(|(element, _)| prefix.child(element.clone())));
         for (element, child) in &self.children {
-            child.collect_paths(&below(element), paths);
+            child.collect_paths(&prefix.child(element.clone()), paths);
         }
     }
 
     pub(super) fn union(&self, other: &Self) -> Self {
         let mut children = self.children.clone();
         for (element, child) in &other.children {
-            let merged = match children.get(element) {
-                Some(mine) => mine.union(child),
-                None => child.clone(),
-            };
-            children.insert(element.clone(), merged);
+            let mine = children.entry(element.clone()).or_default();
+            *mine = mine.union(child);
         }
         Self { member: self.member || other.member, children }
     }
@@ -122,10 +114,7 @@ impl FieldSet {
                 PathElement::Key(_) => (Some(node.item()), false),
                 PathElement::Value(_) | PathElement::Index(_) => (None, false),
             };
-            let mut child = match below {
-                Some(below) => child.with_named_fields(below),
-                None => child.clone(),
-            };
+            let mut child = below.map_or_else(|| child.clone(), |it| child.with_named_fields(it));
             child.member |= named && !child.children.is_empty();
             (element.clone(), child)
         });

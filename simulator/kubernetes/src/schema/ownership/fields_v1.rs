@@ -8,7 +8,6 @@ use super::{
     path::{KeyValue, PathElement},
 };
 
-/// Encodes a field set as `FieldsV1` JSON.
 pub(super) fn encode(set: &FieldSet) -> Value {
     let mut fields = Map::new();
     if set.member && !set.children.is_empty() {
@@ -56,8 +55,7 @@ fn escape_html(json: String) -> String {
     if !json.contains(['<', '>', '&']) {
         return json;
     }
-    let json = json.replace('<', "\\u003c").replace('>', "\\u003e");
-    json.replace('&', "\\u0026")
+    json.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026")
 }
 
 fn decode_element(key: &str) -> Option<PathElement> {

@@ -63,13 +63,11 @@ fn keyed_item_element(keys: &[ListMapKey], item: &Value) -> Result<PathElement, 
         }
         _ => return Err("associative list with keys may not have non-map elements".to_owned()),
     };
-    let mut element: Vec<_> = keys
-        .iter()
-        .filter_map(|key| {
-            let value = fields.get(&key.name).or(key.default.as_ref())?;
-            Some((key.name.clone(), KeyValue(value.clone())))
-        })
-        .collect();
+    let present = keys.iter().filter_map(|key| {
+        let value = fields.get(&key.name).or(key.default.as_ref())?;
+        Some((key.name.clone(), KeyValue(value.clone())))
+    });
+    let mut element: Vec<_> = present.collect();
     if element.is_empty() {
         let names: Vec<_> = keys.iter().map(|key| format!("{:?}", key.name)).collect();
         return Err(format!(

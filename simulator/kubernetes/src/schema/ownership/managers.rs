@@ -5,9 +5,10 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{Manager, field_set::FieldSet, fields_v1};
+use crate::object::timestamp_to_json;
 
 /// The `operation` of a `managedFields` entry: server-side apply or any other write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,14 +30,20 @@ pub(super) struct ManagerId {
 impl ManagerId {
     pub(super) fn new(manager: &Manager, operation: Operation) -> Self {
         let name = if manager.name.is_empty() { "unknown" } else { &manager.name };
-        Self {
+        let id = Self {
             manager: name.to_owned(),
             operation,
-            api_version: match operation {
-                Operation::Apply => String::new(),
-                Operation::Update => manager.api_version.clone(),
-            },
+            api_version: String::new(),
             subresource: manager.subresource.clone(),
+        };
+        id.with_api_version(&manager.api_version)
+    }
+
+    /// Sets the API version of an updater. An applier has none.
+    pub(super) fn with_api_version(self, api_version: &str) -> Self {
+        match self.operation {
+            Operation::Apply => self,
+            Operation::Update => Self { api_version: api_version.to_owned(), ..self },
         }
     }
 }
@@ -61,12 +68,8 @@ pub(super) fn read(object: &Value) -> ManagedFields {
 
 /// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
 pub(super) fn requests_reset(object: &Value) -> bool {
-    match object.pointer("/metadata/managedFields") {
-        Some(Value::Array(entries)) => {
-            entries.is_empty() || entries.as_slice() == [Value::Object(Map::new())]
-        }
-        _ => false,
-    }
+    let entries = &object["metadata"]["managedFields"];
+    *entries == json!([]) || *entries == json!([{}])
 }
 
 /// Sets an object's `managedFields`, or removes the field if there are no managers.
@@ -112,25 +115,17 @@ fn decode_entry(entry: &Value) -> Option<(ManagerId, ManagedFieldsEntry)> {
     let identity = ManagerId {
         manager: text("manager").to_owned(),
         operation,
-        api_version: match operation {
-            Operation::Apply => String::new(),
-            Operation::Update => api_version.clone(),
-        },
+        api_version: String::new(),
         subresource: text("subresource").to_owned(),
     };
     let time = text("time").parse().ok();
-    Some((identity, ManagedFieldsEntry { set, api_version, time }))
+    Some((identity.with_api_version(&api_version), ManagedFieldsEntry { set, api_version, time }))
 }
 
 fn encode(mut entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) -> Value {
-    entries.sort_by_key(|(identity, entry)| {
-        (
-            identity.operation,
-            entry.time.map_or(0, Timestamp::as_second),
-            identity.manager.clone(),
-            entry.api_version.clone(),
-            identity.subresource.clone(),
-        )
+    entries.sort_by_key(|&(id, entry)| {
+        let time = entry.time.map_or(0, Timestamp::as_second);
+        (id.operation, time, &id.manager, &entry.api_version, &id.subresource)
     });
     let entries = entries.into_iter().map(|(identity, entry)| encode_entry(identity, entry));
     Value::Array(entries.collect())
@@ -141,22 +136,16 @@ fn encode_entry(identity: &ManagerId, entry: &ManagedFieldsEntry) -> Value {
         Operation::Apply => "Apply",
         Operation::Update => "Update",
     };
-    let mut encoded = Map::new();
-    encoded.insert("manager".to_owned(), identity.manager.as_str().into());
-    encoded.insert("operation".to_owned(), operation.into());
-    encoded.insert("apiVersion".to_owned(), entry.api_version.as_str().into());
+    let mut encoded = json!({
+        "manager": identity.manager, "operation": operation, "apiVersion": entry.api_version,
+        "fieldsType": "FieldsV1",
+    });
+    encoded["fieldsV1"] = fields_v1::encode(&entry.set);
     if let Some(time) = entry.time {
-        encoded.insert("time".to_owned(), format_time(time).into());
+        encoded["time"] = timestamp_to_json(time);
     }
-    encoded.insert("fieldsType".to_owned(), "FieldsV1".into());
-    encoded.insert("fieldsV1".to_owned(), fields_v1::encode(&entry.set));
     if !identity.subresource.is_empty() {
-        encoded.insert("subresource".to_owned(), identity.subresource.as_str().into());
+        encoded["subresource"] = identity.subresource.as_str().into();
     }
-    Value::Object(encoded)
-}
-
-/// Formats a time as RFC 3339 in whole UTC seconds, like all metadata timestamps.
-pub(super) fn format_time(time: Timestamp) -> String {
-    time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+    encoded
 }

@@ -11,14 +11,12 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Returns `live` with `applied` merged into it.
 pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
     merge_value(Some(live), Some(applied), node).unwrap_or(Value::Null)
 }
 
 fn merge_value(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
-    let how = traversal_kind(node, applied.or(live));
-    match how {
+    match traversal_kind(node, applied.or(live)) {
         TraversalKind::Map => merge_maps(live, applied, node),
         TraversalKind::List => merge_lists(live, applied, node),
         TraversalKind::Leaf => applied.or(live).cloned(),
@@ -33,18 +31,14 @@ fn merge_maps(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) ->
         return applied.or(live).cloned();
     }
     let only_new = new.keys().filter(|name| !old.contains_key(*name));
-    let merged: Map<String, Value> = old
-        .keys()
-        .chain(only_new)
-        .filter_map(|name| {
-            let merged = match node.field(name) {
-                Some(below) => merge_value(old.get(name), new.get(name), below),
-                None => new.get(name).or(old.get(name)).cloned(),
-            };
-            Some((name.clone(), merged?))
-        })
-        .collect();
-    Some(Value::Object(merged))
+    let merged = old.keys().chain(only_new).filter_map(|name| {
+        let merged = match node.field(name) {
+            Some(below) => merge_value(old.get(name), new.get(name), below),
+            None => new.get(name).or(old.get(name)).cloned(),
+        };
+        Some((name.clone(), merged?))
+    });
+    Some(Value::Object(merged.collect()))
 }
 
 fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
@@ -53,16 +47,13 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
     if old.is_empty() && new.is_empty() {
         return applied.or(live).cloned();
     }
-    let merged: Vec<Value> = merged_order(&old, &new)
-        .into_iter()
-        .filter_map(|slot| match slot {
-            ItemSource::Live(i) => merge_value(Some(old[i].1), None, node.item()),
-            ItemSource::Applied(i) => {
-                merge_value(find_unique_item(&old, &new[i].0), Some(new[i].1), node.item())
-            }
-        })
-        .collect();
-    Some(Value::Array(merged))
+    let merged = merged_order(&old, &new).into_iter().filter_map(|slot| match slot {
+        ItemSource::Live(i) => merge_value(Some(old[i].1), None, node.item()),
+        ItemSource::Applied(i) => {
+            merge_value(find_unique_item(&old, &new[i].0), Some(new[i].1), node.item())
+        }
+    });
+    Some(Value::Array(merged.collect()))
 }
 
 /// Returns the live item identified by `element`, or `None` if it is missing or duplicated.

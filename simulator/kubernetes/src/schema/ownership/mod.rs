@@ -48,7 +48,6 @@ pub struct Manager {
     pub subresource: String,
     /// Group and version of the endpoint, as in `apiVersion`.
     pub api_version: String,
-    /// The time of the write.
     pub time: Timestamp,
 }
 
@@ -136,14 +135,14 @@ pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
         // Fast path: most writes change the content, so the managers need not be decoded.
         return;
     }
-    let mut timeless = managers::read(new);
+    let mut restored = managers::read(new);
     for (identity, entry) in &managers::read(live) {
-        if let Some(mine) = timeless.get_mut(identity) {
+        if let Some(mine) = restored.get_mut(identity) {
             mine.time = entry.time;
         }
     }
     let mut candidate = new.clone();
-    managers::write(&mut candidate, &timeless);
+    managers::write(&mut candidate, &restored);
     if compare::json_equal(live, &candidate) {
         *new = candidate;
     }
@@ -177,9 +176,9 @@ fn owners_before_first_apply(
     manager: &Manager,
     schema: &TypeSchema,
 ) -> ManagedFields {
-    let past = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
+    let earlier = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
     let mut managers = ManagedFields::new();
-    update::record_update(&mut managers, empty, live, &past, schema);
+    update::record_update(&mut managers, empty, live, &earlier, schema);
     managers
 }
 
@@ -203,8 +202,8 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
 }
 
 /// Removes identity fields and server-set metadata from a manager's entry; no manager owns them.
-fn strip_metadata(managers: &mut ManagedFields, who: &ManagerId) {
-    let Some(entry) = managers.get_mut(who) else {
+fn strip_metadata(managers: &mut ManagedFields, id: &ManagerId) {
+    let Some(entry) = managers.get_mut(id) else {
         return;
     };
     let metadata = [
@@ -224,6 +223,6 @@ fn strip_metadata(managers: &mut ManagedFields, who: &ManagerId) {
     }
     entry.set = entry.set.difference(&stripped);
     if entry.set.is_empty() {
-        managers.remove(who);
+        managers.remove(id);
     }
 }

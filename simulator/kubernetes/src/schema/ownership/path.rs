@@ -6,10 +6,8 @@ use std::{cmp::Ordering, fmt};
 
 use serde_json::Value;
 
-/// One segment of a field path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PathElement {
-    /// Selects a field of a map.
     Field(String),
     /// Selects an item of a keyed list by its key fields, sorted by name.
     Key(Vec<(String, KeyValue)>),
@@ -45,10 +43,7 @@ impl Ord for KeyValue {
             },
             (Value::String(a), Value::String(b)) => a.cmp(b),
             (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
-            (a, b) => self
-                .type_rank()
-                .cmp(&other.type_rank())
-                .then_with(|| a.to_string().cmp(&b.to_string())),
+            (a, b) => (self.type_rank(), a.to_string()).cmp(&(other.type_rank(), b.to_string())),
         }
     }
 }
@@ -96,7 +91,10 @@ impl fmt::Display for Path {
 }
 
 impl Path {
-    /// Creates a path from a sequence of field names.
+    pub(super) fn child(&self, element: PathElement) -> Self {
+        Self(self.0.iter().cloned().chain([element]).collect())
+    }
+
     pub(super) fn from_fields(fields: &[&str]) -> Self {
         let field = |name: &&str| PathElement::Field((*name).to_owned());
         Self(fields.iter().map(field).collect())

@@ -99,16 +99,16 @@ fn config_with_names(names: &'static [&'static str], single: bool) -> impl Strat
             Value::Array(unique.into_values().collect())
         });
         insert_if_some(&mut spec, "items", items);
-        let mut object = json!({
-            "apiVersion": "example.com/v1",
-            "kind": "Thing",
-            "metadata": {"name": "x"},
-        });
+        let mut object = empty_config();
         if spec != json!({}) {
             object["spec"] = spec;
         }
         object
     })
+}
+
+fn empty_config() -> Value {
+    json!({"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "x"}})
 }
 
 fn any_config() -> impl Strategy<Value = Value> {
@@ -163,15 +163,11 @@ proptest! {
     }
 
     #[test]
-    fn empty_apply_leaves_only_fields_of_other_managers(
-        mine in any_config(),
-        others in any_config(),
-    ) {
+    fn empty_apply_leaves_only_fields_of_other_managers(mine in any_config(), theirs in any_config()) {
         let live = force_apply(None, &mine, "me");
-        let live = force_apply(Some(&live), &others, "other");
-        let nothing = json!({"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "x"}});
-        let live = force_apply(Some(&live), &nothing, "me");
-        prop_assert_eq!(normalized(&live), normalized(&others));
+        let live = force_apply(Some(&live), &theirs, "other");
+        let live = force_apply(Some(&live), &empty_config(), "me");
+        prop_assert_eq!(normalized(&live), normalized(&theirs));
         prop_assert_eq!(fields_owned_by(&live, "me"), FieldSet::default());
     }
 
@@ -192,17 +188,14 @@ proptest! {
     #[test]
     fn conflicts_occur_only_when_an_owned_field_changes(a in any_config(), b in any_config()) {
         let live = force_apply(None, &a, "a");
-        let answer = apply(Some(&live), &b, &manager("b"), false, &schema());
+        let result = apply(Some(&live), &b, &manager("b"), false, &schema());
         let disputed = compare(&live, &force_apply(Some(&live), &b, "b"), &schema().root).modified;
         let owned = fields_owned_by(&live, "a").intersection(&disputed);
-        prop_assert_eq!(answer.is_ok(), owned.is_empty());
+        prop_assert_eq!(result.is_ok(), owned.is_empty());
     }
 
     #[test]
-    fn update_owns_changed_fields_and_releases_removed_ones(
-        old in any_config(),
-        new in any_config(),
-    ) {
+    fn update_owns_changed_fields_and_releases_removed_ones(old in any_config(), new in any_config()) {
         let live = force_apply(None, &old, "applier");
         // Ownership is not tracked for an object that has no managers.
         prop_assume!(!fields_owned_by(&live, "applier").is_empty());

@@ -12,16 +12,16 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Returns `merged` without the fields that manager `who` last applied (`previous`) and that no entry in `managers`
+/// Returns `merged` without the fields that manager `me` last applied (`previous`) and that no entry in `managers`
 /// still owns.
 pub(super) fn prune(
     merged: &Value,
     previous: &FieldSet,
-    who: &ManagerId,
+    me: &ManagerId,
     managers: &ManagedFields,
     node: &TypeNode,
 ) -> Value {
-    let still_applied = managers.get(who).map_or_else(FieldSet::default, |me| me.set.clone());
+    let still_applied = managers.get(me).map_or_else(FieldSet::default, |entry| entry.set.clone());
     if previous.difference(&still_applied).is_empty() {
         // Fast path: an operator usually applies the same fields repeatedly.
         return merged.clone();

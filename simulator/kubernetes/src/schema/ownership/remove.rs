@@ -25,19 +25,14 @@ pub(super) fn remove(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
 fn remove_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     let mut kept = Map::new();
     for (name, value) in value.as_object().into_iter().flatten() {
-        match gone.children.get(&PathElement::Field(name.clone())) {
-            None => kept.insert(name.clone(), value.clone()),
-            Some(below) if below.member => None,
-            Some(below) => match node.field(name) {
-                Some(node) => kept.insert(name.clone(), remove(value, below, node)),
-                None => kept.insert(name.clone(), value.clone()),
-            },
+        let value = match (gone.children.get(&PathElement::Field(name.clone())), node.field(name)) {
+            (Some(below), _) if below.member => continue,
+            (Some(below), Some(node)) => remove(value, below, node),
+            _ => value.clone(),
         };
+        kept.insert(name.clone(), value);
     }
-    if kept.is_empty() {
-        return Value::Null;
-    }
-    Value::Object(kept)
+    if kept.is_empty() { Value::Null } else { Value::Object(kept) }
 }
 
 fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
@@ -52,8 +47,5 @@ fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
             Some(below) => Some(remove(item, below, node.item())),
         })
         .collect();
-    if kept.is_empty() {
-        return Value::Null;
-    }
-    Value::Array(kept)
+    if kept.is_empty() { Value::Null } else { Value::Array(kept) }
 }

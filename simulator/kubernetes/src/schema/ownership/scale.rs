@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     field_set::FieldSet,
-    managers::{self, ManagedFields, ManagedFieldsEntry, ManagerId, Operation},
+    managers::{self, ManagedFields, ManagedFieldsEntry, ManagerId},
     path::Path,
 };
 
@@ -27,8 +27,7 @@ impl<'a> ScaleOwners<'a> {
     /// Reads the managers of `object`, whose replicas field is at the path `replicas`.
     #[must_use]
     pub fn from_object(object: &Value, replicas: &'a [&'a str]) -> Self {
-        let known = managers::read(object);
-        Self { known, replicas }
+        Self { known: managers::read(object), replicas }
     }
 
     /// Returns `scale` with `managedFields` listing the owners of the replicas field.
@@ -42,7 +41,7 @@ impl<'a> ScaleOwners<'a> {
                 api_version: SCALE_API_VERSION.to_owned(),
                 time: entry.time,
             };
-            (with_api_version(identity.clone(), SCALE_API_VERSION), entry)
+            (identity.clone().with_api_version(SCALE_API_VERSION), entry)
         };
         managers::write(&mut scale, &owners.map(in_scale).collect());
         scale
@@ -72,15 +71,8 @@ impl<'a> ScaleOwners<'a> {
                 api_version: api_version.to_owned(),
                 time: None,
             };
-            entries.push((with_api_version(owner, api_version), entry));
+            entries.push((owner.with_api_version(api_version), entry));
         }
         managers::write_entries(object, entries.iter().map(|(id, it)| (id, it)).collect());
-    }
-}
-
-fn with_api_version(identity: ManagerId, api_version: &str) -> ManagerId {
-    match identity.operation {
-        Operation::Apply => identity,
-        Operation::Update => ManagerId { api_version: api_version.to_owned(), ..identity },
     }
 }

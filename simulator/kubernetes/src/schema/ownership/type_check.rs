@@ -15,11 +15,7 @@ use crate::schema::{
     types::{Scalar, Shape, TypeNode},
 };
 
-/// Checks that an applied configuration matches the schema.
-///
-/// # Errors
-///
-/// Returns every mismatch found.
+/// Returns every mismatch between an applied configuration and the schema.
 pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMismatch> {
     let mut errors = Vec::new();
     check_value(applied, node, &Path::default(), &mut errors);
@@ -35,11 +31,9 @@ fn check_value(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<Str
 }
 
 fn check_scalar(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
-    let Shape::Scalar(scalar) = &node.shape else {
-        return;
-    };
-    let problem = scalar.type_error(value);
-    errors.extend(problem.map(|problem| format!("{path}: {problem}")));
+    if let Shape::Scalar(scalar) = &node.shape {
+        errors.extend(scalar.type_error(value).map(|problem| format!("{path}: {problem}")));
+    }
 }
 
 impl Scalar {
@@ -77,11 +71,10 @@ fn go_type(value: &Value) -> &'static str {
 
 fn check_fields(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
     let Some(fields) = value.as_object() else {
-        push_type_error("map", value, path, errors);
-        return;
+        return push_type_error("map", value, path, errors);
     };
     for (name, value) in fields {
-        let path = child_path(path, PathElement::Field(name.clone()));
+        let path = path.child(PathElement::Field(name.clone()));
         match node.field(name) {
             Some(node) => check_value(value, node, &path, errors),
             None => errors.push(format!("{path}: field not declared in schema")),
@@ -91,8 +84,7 @@ fn check_fields(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<St
 
 fn check_items(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
     if !value.is_array() {
-        push_type_error("list", value, path, errors);
-        return;
+        return push_type_error("list", value, path, errors);
     }
     let items = match identify_items(node, Some(value)) {
         Ok(items) => items,
@@ -105,7 +97,7 @@ fn check_items(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<Str
         if items[..i].iter().any(|(other, _)| other == element) {
             errors.push(format!("{path}: duplicate entries for key {element}"));
         }
-        check_value(item, node.item(), &child_path(path, element.clone()), errors);
+        check_value(item, node.item(), &path.child(element.clone()), errors);
     }
 }
 
@@ -113,10 +105,4 @@ fn push_type_error(what: &str, value: &Value, path: &Path, errors: &mut Vec<Stri
     if !value.is_null() {
         errors.push(format!("{path}: expected {what}, got &{{{}}}", go_format(value)));
     }
-}
-
-fn child_path(path: &Path, element: PathElement) -> Path {
-    let mut path = path.clone();
-    path.0.push(element);
-    path
 }

@@ -29,15 +29,11 @@ pub(super) fn take_ownership(
     force: bool,
 ) -> Result<(), Vec<Conflict>> {
     let changed = change.changed();
-    let conflicts: Vec<Conflict> = managers
-        .iter()
-        .filter(|(identity, _)| *identity != me)
-        .flat_map(|(identity, entry)| {
-            let disputed = entry.set.intersection(&changed).paths();
-            let conflict = |field| Conflict::new(identity, entry, field);
-            disputed.iter().map(conflict).collect::<Vec<_>>()
-        })
-        .collect();
+    let mut conflicts = Vec::new();
+    for (identity, entry) in managers.iter().filter(|(identity, _)| *identity != me) {
+        let disputed = entry.set.intersection(&changed).paths();
+        conflicts.extend(disputed.iter().map(|field| Conflict::new(identity, entry, field)));
+    }
     if !force && !conflicts.is_empty() {
         return Err(conflicts);
     }

@@ -38,15 +38,13 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
                    []handlers.jsonPatchOp";
         return Err(PatchError::Malformed(why.to_owned()));
     }
-    let patch: json_patch::Patch = serde_json::from_value(patch.clone())
-        .map_err(|_| PatchError::Unprocessable(REJECTED_MESSAGE.to_owned()))?;
+    let rejected = || PatchError::Unprocessable(REJECTED_MESSAGE.to_owned());
+    let patch: json_patch::Patch = serde_json::from_value(patch.clone()).map_err(|_| rejected())?;
     let mut patched = live.clone();
     for operation in patch.0 {
-        let Some(operation) = treat_missing_as_null(&patched, operation) else {
-            continue;
-        };
-        json_patch::patch(&mut patched, &[operation])
-            .map_err(|_| PatchError::Unprocessable(REJECTED_MESSAGE.to_owned()))?;
+        if let Some(operation) = treat_missing_as_null(&patched, operation) {
+            json_patch::patch(&mut patched, &[operation]).map_err(|_| rejected())?;
+        }
     }
     Ok(patched)
 }
@@ -70,11 +68,10 @@ fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<Pa
         PatchOperation::Test(test) if test.value.is_null() && is_missing(test.path.as_str()) => {
             None
         }
-        as_it_is => Some(as_it_is),
+        other => Some(other),
     }
 }
 
-/// Applies a JSON merge patch.
 #[must_use]
 pub fn merge_patch(live: &Value, patch: &Value) -> Value {
     let mut patched = live.clone();

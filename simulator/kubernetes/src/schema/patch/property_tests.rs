@@ -82,29 +82,16 @@ fn a_failed_json_patch_returns_a_generic_error() {
 fn strategic_directives_are_applied() {
     let schema = TypeSchema::builtin("apps", "Deployment");
     let volumes = |volumes: Value| json!({"spec": {"template": {"spec": {"volumes": volumes}}}});
-    let live = volumes(json!([{"name": "a", "emptyDir": {}}, {"name": "b", "emptyDir": {}}]));
+    let (a, b) = (json!({"name": "a", "emptyDir": {}}), json!({"name": "b", "emptyDir": {}}));
+    let live = volumes(json!([a, b]));
+    let retain = json!([{"name": "a", "$retainKeys": ["name", "secret"], "secret": {}}]);
+    let merged = json!({"name": "b", "emptyDir": {}, "x": 1});
     let cases = [
-        (
-            "merge by key",
-            json!([{"name": "b", "x": 1}]),
-            json!([{"name": "a", "emptyDir": {}}, {"name": "b", "emptyDir": {}, "x": 1}]),
-        ),
-        (
-            "delete",
-            json!([{"name": "a", "$patch": "delete"}]),
-            json!([{"name": "b", "emptyDir": {}}]),
-        ),
+        ("merge by key", json!([{"name": "b", "x": 1}]), json!([a, merged])),
+        ("delete", json!([{"name": "a", "$patch": "delete"}]), json!([b])),
         ("replace", json!([{"name": "c"}, {"$patch": "replace"}]), json!([{"name": "c"}])),
-        (
-            "retain keys",
-            json!([{"name": "a", "$retainKeys": ["name", "secret"], "secret": {}}]),
-            json!([{"name": "a", "secret": {}}, {"name": "b", "emptyDir": {}}]),
-        ),
-        (
-            "new items come first",
-            json!([{"name": "c"}]),
-            json!([{"name": "c"}, {"name": "a", "emptyDir": {}}, {"name": "b", "emptyDir": {}}]),
-        ),
+        ("retain keys", retain, json!([{"name": "a", "secret": {}}, b])),
+        ("new items come first", json!([{"name": "c"}]), json!([{"name": "c"}, a, b])),
     ];
     for (what, patch, expected) in cases {
         let patched = strategic_merge_patch(&live, &volumes(patch), &schema).unwrap();

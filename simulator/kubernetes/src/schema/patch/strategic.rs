@@ -15,6 +15,8 @@ use crate::schema::{
     types::{PatchStrategy, TypeNode, TypeSchema},
 };
 
+type Fields = Map<String, Value>;
+
 const PATCH_DIRECTIVE: &str = "$patch";
 const RETAIN_KEYS_DIRECTIVE: &str = "$retainKeys";
 const SET_ORDER_PREFIX: &str = "$setElementOrder/";
@@ -39,23 +41,18 @@ fn merge_error<T>(why: impl Into<String>) -> Result<T, PatchError> {
     Err(PatchError::Unmergeable(why.into()))
 }
 
-fn unknown_directive_message(directive: &str, patch: &Map<String, Value>) -> String {
+fn unknown_directive_message(directive: &str, patch: &Fields) -> String {
     let patch = go_format(&Value::Object(patch.clone()));
     format!("unknown patch type: {directive} in map: {patch}")
 }
 
-/// Returns the `$patch` directive of a map, if it has one.
-fn patch_directive(patch: &Map<String, Value>) -> Option<&Value> {
-    patch.get(PATCH_DIRECTIVE)
-}
-
 fn merge_map(
-    live: &Map<String, Value>,
-    patch: &Map<String, Value>,
+    live: &Fields,
+    patch: &Fields,
     node: &TypeNode,
     strategy: &PatchStrategy,
-) -> Result<Map<String, Value>, PatchError> {
-    match patch_directive(patch).map(|directive| directive.as_str().unwrap_or_default()) {
+) -> Result<Fields, PatchError> {
+    match patch.get(PATCH_DIRECTIVE).map(|directive| directive.as_str().unwrap_or_default()) {
         None | Some("merge") => {}
         Some("replace") => return Ok(without_directives(patch)),
         Some("delete") => return Ok(Map::new()),
@@ -82,10 +79,10 @@ fn merge_map(
 
 /// Returns the live fields that `$retainKeys` keeps. Fails if the patch sets an unlisted field.
 fn apply_retain_keys(
-    live: &Map<String, Value>,
-    patch: &Map<String, Value>,
+    live: &Fields,
+    patch: &Fields,
     strategy: &PatchStrategy,
-) -> Result<Map<String, Value>, PatchError> {
+) -> Result<Fields, PatchError> {
     let Some(keys) = patch.get(RETAIN_KEYS_DIRECTIVE) else {
         return Ok(live.clone());
     };
@@ -107,7 +104,7 @@ fn apply_retain_keys(
 }
 
 fn merge_field(
-    merged: &mut Map<String, Value>,
+    merged: &mut Fields,
     name: &str,
     patch: &Value,
     order: Option<&Value>,
@@ -128,7 +125,7 @@ fn merge_field(
             Value::Object(merge_map(live, patch, below, strategy)?)
         }
         (_, Value::Object(patch)) => {
-            if patch_directive(patch) == Some(&Value::from("delete")) {
+            if patch.get(PATCH_DIRECTIVE) == Some(&Value::from("delete")) {
                 merged.remove(name);
                 return Ok(());
             }
@@ -171,10 +168,11 @@ fn merge_items(
     key: &str,
     node: &TypeNode,
 ) -> Result<Vec<Value>, PatchError> {
-    let replaces = |item: &&Value| item.get(PATCH_DIRECTIVE) == Some(&Value::from("replace"));
-    if patch.iter().any(|item| replaces(&item)) {
-        let kept = patch.iter().filter(|item| !replaces(item));
-        return Ok(kept.cloned().collect());
+    let without = |directive: &str| -> Vec<Value> {
+        patch.iter().filter(|item| item[PATCH_DIRECTIVE] != directive).cloned().collect()
+    };
+    if patch.iter().any(|item| item[PATCH_DIRECTIVE] == "replace") {
+        return Ok(without("replace"));
     }
     let mut merged = live.to_vec();
     for item in patch {
@@ -186,7 +184,7 @@ fn merge_items(
             return merge_error(format!("map: {item} does not contain declared merge key: {key}"));
         };
         let position = merged.iter().position(|other| other.get(key) == Some(value));
-        match (patch_directive(fields).and_then(Value::as_str), position) {
+        match (fields.get(PATCH_DIRECTIVE).and_then(Value::as_str), position) {
             (Some("delete"), _) => merged.retain(|other| other.get(key) != Some(value)),
             (None | Some("merge"), Some(at)) => {
                 let live = merged[at].as_object().cloned().unwrap_or_default();
@@ -201,15 +199,10 @@ fn merge_items(
             (Some(other), _) => return merge_error(unknown_directive_message(other, fields)),
         }
     }
-    let patch: Vec<Value> = patch
-        .iter()
-        .filter(|item| item.get(PATCH_DIRECTIVE) != Some(&Value::from("delete")))
-        .cloned()
-        .collect();
-    Ok(reorder(merged, live, &patch, order, key))
+    Ok(reorder(merged, live, &without("delete"), order, key))
 }
 
-fn reorder_field(merged: &mut Map<String, Value>, field: &str, order: &Value, node: &TypeNode) {
+fn reorder_field(merged: &mut Fields, field: &str, order: &Value, node: &TypeNode) {
     let key = node.field(field).and_then(|node| node.patch.merge_key.as_deref());
     if let (Some(Value::Array(items)), Some(key)) = (merged.get_mut(field), key) {
         let live = items.clone();
@@ -217,14 +210,14 @@ fn reorder_field(merged: &mut Map<String, Value>, field: &str, order: &Value, no
     }
 }
 
-fn delete_from_list(merged: &mut Map<String, Value>, field: &str, gone: &Value) {
+fn delete_from_list(merged: &mut Fields, field: &str, gone: &Value) {
     let gone = gone.as_array().map_or(&[][..], Vec::as_slice);
     if let Some(Value::Array(items)) = merged.get_mut(field) {
         items.retain(|item| !gone.contains(item));
     }
 }
 
-fn without_directives(patch: &Map<String, Value>) -> Map<String, Value> {
+fn without_directives(patch: &Fields) -> Fields {
     let kept = patch.iter().filter(|(name, _)| !name.starts_with('$'));
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }

@@ -7,19 +7,12 @@ use serde_json::Value;
 /// The type of a field validation error. [`ErrorKind::reason`] gives its name in a `Status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// The value is of the wrong type.
     TypeInvalid,
-    /// The value is not acceptable.
     Invalid,
-    /// The value is missing.
     Required,
-    /// The value is not one of the allowed values.
     NotSupported,
-    /// The value occurs more than once.
     Duplicate,
-    /// The string is too long.
     TooLong,
-    /// There are too many items.
     TooMany,
     /// The value must not be set or changed.
     Forbidden,
@@ -53,13 +46,11 @@ impl ErrorKind {
         }
     }
 
-    /// Whether messages of this kind include the invalid value.
     fn shows_value(self) -> bool {
         !matches!(self, Self::Required | Self::TooLong | Self::Forbidden)
     }
 }
 
-/// A validation error for one field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldError {
     /// The field's path, or `<nil>` for the object as a whole.
@@ -77,12 +68,8 @@ impl FieldError {
         value: impl Into<Value>,
         detail: impl Into<String>,
     ) -> Self {
-        Self {
-            field: path.to_string(),
-            kind,
-            value: value.into().to_string(),
-            detail: detail.into(),
-        }
+        let value = value.into().to_string();
+        Self { field: path.to_string(), kind, value, detail: detail.into() }
     }
 
     /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
@@ -103,14 +90,8 @@ impl FieldError {
 
     /// Whether this error prevents CEL rules from being evaluated.
     pub(super) fn blocks_rules(&self) -> bool {
-        matches!(
-            self.kind,
-            ErrorKind::NotSupported
-                | ErrorKind::Required
-                | ErrorKind::TooLong
-                | ErrorKind::TooMany
-                | ErrorKind::TypeInvalid
-        )
+        use ErrorKind::{NotSupported, Required, TooLong, TooMany, TypeInvalid};
+        matches!(self.kind, NotSupported | Required | TooLong | TooMany | TypeInvalid)
     }
 
     /// Returns the error without its field path, as in the `message` of a `Status` cause.
@@ -142,17 +123,14 @@ impl FieldPath {
         Self::default()
     }
 
-    /// Returns this path extended by a struct field (`.name`).
     pub(super) fn field(&self, name: &str) -> Self {
         if self.0.is_empty() { Self(name.to_owned()) } else { Self(format!("{}.{name}", self.0)) }
     }
 
-    /// Returns this path extended by a map key (`[key]`).
     pub(super) fn key(&self, key: &str) -> Self {
         Self(format!("{}[{key}]", self.0))
     }
 
-    /// Returns this path extended by a list index (`[index]`).
     pub(super) fn index(&self, index: usize) -> Self {
         Self(format!("{}[{index}]", self.0))
     }

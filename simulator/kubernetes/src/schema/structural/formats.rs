@@ -13,52 +13,18 @@ pub(super) struct Format {
     check: fn(&str) -> bool,
 }
 
-#[rustfmt::skip]
 const VALIDATED_FORMATS: &[Format] = &[
-    Format {
-        name: "date-time",
-        check: is_date_time,
-    },
-    Format {
-        name: "datetime",
-        check: is_date_time,
-    },
-    Format {
-        name: "date",
-        check: is_date,
-    },
-    Format {
-        name: "duration",
-        check: is_duration,
-    },
-    Format {
-        name: "byte",
-        check: is_base64,
-    },
-    Format {
-        name: "password",
-        check: |_| true,
-    },
-    Format {
-        name: "uuid",
-        check: is_uuid,
-    },
-    Format {
-        name: "ipv4",
-        check: |text| text.parse::<Ipv4Addr>().is_ok(),
-    },
-    Format {
-        name: "ipv6",
-        check: |text| text.parse::<Ipv6Addr>().is_ok(),
-    },
-    Format {
-        name: "cidr",
-        check: is_cidr,
-    },
-    Format {
-        name: "hostname",
-        check: is_host_name,
-    },
+    Format { name: "date-time", check: is_date_time },
+    Format { name: "datetime", check: is_date_time },
+    Format { name: "date", check: is_date },
+    Format { name: "duration", check: is_duration },
+    Format { name: "byte", check: is_base64 },
+    Format { name: "password", check: |_| true },
+    Format { name: "uuid", check: is_uuid },
+    Format { name: "ipv4", check: |text| text.parse::<Ipv4Addr>().is_ok() },
+    Format { name: "ipv6", check: |text| text.parse::<Ipv6Addr>().is_ok() },
+    Format { name: "cidr", check: is_cidr },
+    Format { name: "hostname", check: is_host_name },
 ];
 
 /// Formats that a real API server validates but the simulator does not model.
@@ -129,33 +95,12 @@ fn is_duration(text: &str) -> bool {
 }
 
 fn is_duration_unit(unit: &str) -> bool {
-    let units = [
-        "ns",
-        "us",
-        "µs",
-        "μs",
-        "ms",
-        "s",
-        "m",
-        "h",
-        "d",
-        "w",
-        "nano",
-        "nanosecond",
-        "micro",
-        "microsecond",
-        "milli",
-        "millisecond",
-        "sec",
-        "second",
-        "min",
-        "minute",
-        "hr",
-        "hour",
-        "day",
-        "week",
-    ];
-    units.contains(&unit) || unit.strip_suffix('s').is_some_and(|unit| units.contains(&unit))
+    let symbols = ["ns", "us", "µs", "μs", "ms", "s", "m", "h", "d", "w"];
+    let short = ["nano", "micro", "milli", "sec", "min", "hr"];
+    let long =
+        ["nanosecond", "microsecond", "millisecond", "second", "minute", "hour", "day", "week"];
+    let mut units = symbols.into_iter().chain(short).chain(long);
+    units.any(|known| unit == known || unit.strip_suffix('s') == Some(known))
 }
 
 fn is_base64(text: &str) -> bool {

@@ -12,18 +12,13 @@ use super::{
 /// Returns an error for each duplicate list item in `value`, recursively.
 pub(super) fn validate(value: &Value, schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
     match value {
-        Value::Object(fields) => fields
-            .iter()
-            .flat_map(|(name, value)| {
-                if let Some(property) = schema.properties.get(name) {
-                    validate(value, property, &path.field(name))
-                } else if let Some(entry) = schema.entries.schema() {
-                    validate(value, entry, &path.key(name))
-                } else {
-                    Vec::new()
-                }
-            })
-            .collect(),
+        Value::Object(fields) => {
+            let nested = fields.iter().filter_map(|(name, value)| {
+                let (below, path) = schema.field_with_path(name, path)?;
+                Some(validate(value, below, &path))
+            });
+            nested.flatten().collect()
+        }
         Value::Array(items) => {
             let mut errors = validate_list(items, schema, path);
             if let Some(below) = &schema.items {

@@ -36,8 +36,7 @@ impl StructuralSchema {
     ///
     /// Fails if a real API server would reject the schema, or if it uses a feature that is not modelled.
     pub fn from_crd(open_api_v3_schema: &Value) -> Result<Self, SchemaError> {
-        let root = parse::parse_root(open_api_v3_schema)?;
-        Ok(Self { root })
+        Ok(Self { root: parse::parse_root(open_api_v3_schema)? })
     }
 
     /// Applies defaults, and drops null fields that are not nullable and have no default.

@@ -29,27 +29,27 @@ const OBJECT_META_FIELDS: &[&str] = &[
 /// Drops unknown fields from the metadata of the object and of those embedded in it, and returns
 /// their paths.
 pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
-    let mut gone = prune_metadata(object, &FieldPath::root());
-    prune_embedded(object, root, &FieldPath::root(), &mut gone);
-    gone
+    let mut pruned = prune_metadata(object, &FieldPath::root());
+    prune_embedded(object, root, &FieldPath::root(), &mut pruned);
+    pruned
 }
 
-fn prune_embedded(value: &mut Value, schema: &Schema, path: &FieldPath, gone: &mut Vec<String>) {
+fn prune_embedded(value: &mut Value, schema: &Schema, path: &FieldPath, pruned: &mut Vec<String>) {
     if schema.embedded_resource {
-        gone.extend(prune_metadata(value, path));
+        pruned.extend(prune_metadata(value, path));
     }
     match value {
         Value::Object(fields) => {
             for (name, value) in fields {
                 if let Some(below) = schema.field(name) {
-                    prune_embedded(value, below, &path.field(name), gone);
+                    prune_embedded(value, below, &path.field(name), pruned);
                 }
             }
         }
         Value::Array(items) => {
             for (i, item) in items.iter_mut().enumerate() {
                 if let Some(below) = &schema.items {
-                    prune_embedded(item, below, &path.index(i), gone);
+                    prune_embedded(item, below, &path.index(i), pruned);
                 }
             }
         }
@@ -61,14 +61,9 @@ fn prune_metadata(object: &mut Value, path: &FieldPath) -> Vec<String> {
     let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
         return Vec::new();
     };
-    let unknown: Vec<String> = metadata
-        .keys()
-        .filter(|name| !OBJECT_META_FIELDS.contains(&name.as_str()))
-        .cloned()
-        .collect();
-    for name in &unknown {
-        metadata.remove(name);
-    }
+    let unknown = metadata.keys().filter(|name| !OBJECT_META_FIELDS.contains(&name.as_str()));
+    let unknown: Vec<String> = unknown.cloned().collect();
+    metadata.retain(|name, _| !unknown.contains(name));
     let path = path.field("metadata");
     unknown.into_iter().map(|name| path.field(&name).to_string()).collect()
 }
@@ -88,10 +83,8 @@ pub(super) fn validate_embedded(
                 }
             }
             for (name, value) in fields {
-                if let Some(property) = schema.properties.get(name) {
-                    errors.extend(validate_embedded(value, property, &path.field(name)));
-                } else if let Some(entry) = schema.entries.schema() {
-                    errors.extend(validate_embedded(value, entry, &path.key(name)));
+                if let Some((below, path)) = schema.field_with_path(name, path) {
+                    errors.extend(validate_embedded(value, below, &path));
                 }
             }
         }

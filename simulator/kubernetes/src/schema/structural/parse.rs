@@ -6,11 +6,11 @@ mod structure;
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 pub use error::SchemaError;
 
-pub(super) use error::SchemaPath;
+pub(super) use error::{SchemaPath, SchemaResult};
 
 use self::{
     keywords::KeywordReader,
@@ -26,122 +26,87 @@ enum SchemaLevel {
     Limits,
 }
 
-pub(super) fn parse_root(schema: &Value) -> Result<Schema, SchemaError> {
-    let place = SchemaPath::root();
-    let parsed = parse_schema(schema, &place, SchemaLevel::Root)?;
+pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
+    let path = SchemaPath::root();
+    let parsed = parse_schema(schema, &path, SchemaLevel::Root)?;
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
-        Some(other) => Err(place.child("type").invalid(other.name(), "must be object at the root")),
-        None => Err(place.child("type").required("must not be empty at the root")),
+        Some(other) => Err(path.child("type").invalid(other.name(), "must be object at the root")),
+        None => Err(path.child("type").required("must not be empty at the root")),
     }
 }
 
-fn parse_schema(
-    schema: &Value,
-    place: &SchemaPath,
-    level: SchemaLevel,
-) -> Result<Schema, SchemaError> {
+fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaLevel) -> SchemaResult<Schema> {
     let Some(fields) = schema.as_object() else {
-        return Err(place.invalid(schema.clone(), "must be a schema"));
+        return Err(path.invalid(schema.clone(), "must be a schema"));
     };
-    reject_forbidden_keywords(fields, place)?;
-    let reader = KeywordReader { fields, place };
+    reject_forbidden_keywords(fields, path)?;
+    let reader = KeywordReader { fields, path };
     let parsed = Schema {
         kind: reader.parse_type()?,
         nullable: reader.get_bool("nullable"),
         default: fields.get("default").filter(|value| !value.is_null()).cloned(),
-        properties: parse_properties(fields, place, level)?,
-        entries: parse_additional_properties(fields, place, level)?,
-        items: parse_subschema(fields, "items", place, level)?,
+        properties: reader.parse_properties(level)?,
+        entries: reader.parse_entries(level)?,
+        items: reader.parse_subschema("items", level)?,
         preserves_unknown: reader.get_bool("x-kubernetes-preserve-unknown-fields"),
         embedded_resource: reader.get_bool("x-kubernetes-embedded-resource"),
         int_or_string: reader.get_bool("x-kubernetes-int-or-string"),
         list: reader.parse_list_type()?,
         limits: reader.parse_constraints()?,
-        all_of: parse_subschema_list(fields, "allOf", place)?,
-        any_of: parse_subschema_list(fields, "anyOf", place)?,
-        one_of: parse_subschema_list(fields, "oneOf", place)?,
-        not: parse_subschema(fields, "not", place, SchemaLevel::Limits)?,
+        all_of: reader.parse_subschemas("allOf")?,
+        any_of: reader.parse_subschemas("anyOf")?,
+        one_of: reader.parse_subschemas("oneOf")?,
+        not: reader.parse_subschema("not", SchemaLevel::Limits)?,
         rules: reader.parse_rules()?,
     };
-    check_structure(&parsed, place, level)?;
+    check_structure(&parsed, path, level)?;
     if level != SchemaLevel::Limits {
-        check_rules(&parsed, place, level)?;
+        check_rules(&parsed, path, level)?;
     }
     Ok(parsed)
 }
 
-fn parse_properties(
-    fields: &Map<String, Value>,
-    place: &SchemaPath,
-    level: SchemaLevel,
-) -> Result<BTreeMap<String, Schema>, SchemaError> {
-    let place = place.child("properties");
-    let properties = fields.get("properties").and_then(Value::as_object);
-    properties
-        .into_iter()
-        .flatten()
-        .map(|(name, schema)| {
-            let below = child_level(level);
+impl KeywordReader<'_> {
+    fn parse_properties(&self, level: SchemaLevel) -> SchemaResult<BTreeMap<String, Schema>> {
+        let path = self.path.child("properties");
+        let properties = self.fields.get("properties").and_then(Value::as_object);
+        let parsed = properties.into_iter().flatten().map(|(name, schema)| {
             // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
                 (SchemaLevel::Root, "metadata") => SchemaLevel::Limits,
-                _ => below,
+                _ => child_level(level),
             };
-            Ok((name.clone(), parse_schema(schema, &place.key(name), level)?))
+            Ok((name.clone(), parse_schema(schema, &path.key(name), level)?))
+        });
+        parsed.collect()
+    }
+
+    fn parse_entries(&self, level: SchemaLevel) -> SchemaResult<AdditionalProperties> {
+        Ok(match self.fields.get("additionalProperties") {
+            None => AdditionalProperties::Unspecified,
+            Some(Value::Bool(true)) => AdditionalProperties::Any,
+            Some(Value::Bool(false)) => AdditionalProperties::None,
+            Some(schema) => {
+                let path = self.path.child("additionalProperties");
+                AdditionalProperties::Of(Box::new(parse_schema(schema, &path, child_level(level))?))
+            }
         })
-        .collect()
+    }
+
+    fn parse_subschema(&self, key: &str, level: SchemaLevel) -> SchemaResult<Option<Box<Schema>>> {
+        let schema = self.fields.get(key).filter(|schema| !schema.is_null());
+        let parsed = schema.map(|it| parse_schema(it, &self.path.child(key), child_level(level)));
+        Ok(parsed.transpose()?.map(Box::new))
+    }
+
+    fn parse_subschemas(&self, keyword: &str) -> SchemaResult<Vec<Schema>> {
+        let path = |i: usize| self.path.child(keyword).key(&i.to_string());
+        let schemas = self.get_list(keyword).iter().enumerate();
+        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaLevel::Limits)).collect()
+    }
 }
 
 fn child_level(level: SchemaLevel) -> SchemaLevel {
-    match level {
-        SchemaLevel::Root => SchemaLevel::Structure,
-        level => level,
-    }
-}
-
-fn parse_additional_properties(
-    fields: &Map<String, Value>,
-    place: &SchemaPath,
-    level: SchemaLevel,
-) -> Result<AdditionalProperties, SchemaError> {
-    match fields.get("additionalProperties") {
-        None => Ok(AdditionalProperties::Unspecified),
-        Some(Value::Bool(true)) => Ok(AdditionalProperties::Any),
-        Some(Value::Bool(false)) => Ok(AdditionalProperties::None),
-        Some(schema) => {
-            let place = place.child("additionalProperties");
-            Ok(AdditionalProperties::Of(Box::new(parse_schema(
-                schema,
-                &place,
-                child_level(level),
-            )?)))
-        }
-    }
-}
-
-fn parse_subschema(
-    fields: &Map<String, Value>,
-    keyword: &str,
-    place: &SchemaPath,
-    level: SchemaLevel,
-) -> Result<Option<Box<Schema>>, SchemaError> {
-    let schema = fields.get(keyword).filter(|schema| !schema.is_null());
-    schema
-        .map(|schema| parse_schema(schema, &place.child(keyword), child_level(level)).map(Box::new))
-        .transpose()
-}
-
-fn parse_subschema_list(
-    fields: &Map<String, Value>,
-    keyword: &str,
-    place: &SchemaPath,
-) -> Result<Vec<Schema>, SchemaError> {
-    let alternatives = fields.get(keyword).and_then(Value::as_array);
-    let alternatives = alternatives.into_iter().flatten().enumerate();
-    alternatives
-        .map(|(i, schema)| {
-            parse_schema(schema, &place.child(keyword).key(&i.to_string()), SchemaLevel::Limits)
-        })
-        .collect()
+    if level == SchemaLevel::Root { SchemaLevel::Structure } else { level }
 }

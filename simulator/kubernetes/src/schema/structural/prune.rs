@@ -13,29 +13,24 @@ const IMPLICIT_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
     let mut pruner = Pruner::default();
     pruner.visit(object, Some(root), &FieldPath::root(), true);
-    pruner.gone.sort();
-    pruner.gone
+    pruner.pruned.sort();
+    pruner.pruned
 }
 
 #[derive(Default)]
 struct Pruner {
-    gone: Vec<String>,
+    pruned: Vec<String>,
 }
 
 impl Pruner {
-    fn visit(
-        &mut self,
-        value: &mut Value,
-        schema: Option<&Schema>,
-        path: &FieldPath,
-        object: bool,
-    ) {
+    /// `root` is true at the top level of the object or of an embedded resource.
+    fn visit(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath, root: bool) {
         let preserve = schema.is_some_and(|schema| schema.preserves_unknown);
         match value {
             Value::Object(fields) => {
                 let names: Vec<String> = fields.keys().cloned().collect();
                 for name in names {
-                    if object && IMPLICIT_FIELDS.contains(&name.as_str()) {
+                    if root && IMPLICIT_FIELDS.contains(&name.as_str()) {
                         continue;
                     }
                     let known = schema.is_some_and(|schema| {
@@ -43,13 +38,12 @@ impl Pruner {
                     });
                     let below = schema.and_then(|schema| schema.field(&name));
                     if let (true, Some(value)) = (known, fields.get_mut(&name)) {
-                        let anything = below.is_none();
-                        if !anything {
+                        if below.is_some() {
                             self.descend(value, below, &path.field(&name));
                         }
                     } else if !preserve {
                         fields.remove(&name);
-                        self.gone.push(path.field(&name).to_string());
+                        self.pruned.push(path.field(&name).to_string());
                     }
                 }
             }
@@ -67,7 +61,6 @@ impl Pruner {
     }
 
     fn descend(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath) {
-        let object = schema.is_some_and(|schema| schema.embedded_resource);
-        self.visit(value, schema, path, object);
+        self.visit(value, schema, path, schema.is_some_and(|schema| schema.embedded_resource));
     }
 }

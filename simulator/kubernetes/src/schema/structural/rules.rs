@@ -31,8 +31,9 @@ pub(super) fn has_rules(schema: &Schema) -> bool {
 /// Evaluates all CEL rules on an object and returns the violations.
 pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    let place = VisitContext { rules: root, types: root, is_object: true, path: FieldPath::root() };
-    visit(object, old, &place, &mut errors);
+    let context =
+        VisitContext { rules: root, types: root, is_object: true, path: FieldPath::root() };
+    visit(object, old, &context, &mut errors);
     errors
 }
 
@@ -47,12 +48,7 @@ struct VisitContext<'a> {
     path: FieldPath,
 }
 
-fn visit(
-    value: &Value,
-    old: Option<&Value>,
-    place: &VisitContext<'_>,
-    errors: &mut Vec<FieldError>,
-) {
+fn visit(value: &Value, old: Option<&Value>, context: &VisitContext, errors: &mut Vec<FieldError>) {
     if value.is_null() {
         return;
     }
@@ -60,33 +56,33 @@ fn visit(
     let subject = RuleInput {
         value,
         old,
-        schema: place.types,
-        is_object: place.is_object,
-        path: &place.path,
-        seen: OnceCell::new(),
+        schema: context.types,
+        is_object: context.is_object,
+        path: &context.path,
+        converted: OnceCell::new(),
     };
-    errors.extend(place.rules.rules.iter().filter_map(|rule| rule.evaluate(&subject)));
-    for rules in &place.rules.all_of {
-        let path = place.path.clone();
-        visit(value, old, &VisitContext { rules, path, ..*place }, errors);
+    errors.extend(context.rules.rules.iter().filter_map(|rule| rule.evaluate(&subject)));
+    for rules in &context.rules.all_of {
+        let path = context.path.clone();
+        visit(value, old, &VisitContext { rules, path, ..*context }, errors);
     }
     match value {
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
-                let old = correlation::old_item(old, item, place.types);
-                let items = place.rules.items.as_deref().zip(place.types.items.as_deref());
-                descend(item, old, items, place.path.index(i), errors);
+                let old = correlation::old_item(old, item, context.types);
+                let items = context.rules.items.as_deref().zip(context.types.items.as_deref());
+                descend(item, old, items, context.path.index(i), errors);
             }
         }
         Value::Object(fields) => {
             for (name, value) in fields {
                 let old = correlation::old_field(old, name);
                 let property =
-                    (place.rules.properties.get(name)).zip(place.types.properties.get(name));
-                let entry = place.rules.entries.schema().zip(place.types.entries.schema());
+                    (context.rules.properties.get(name)).zip(context.types.properties.get(name));
+                let entry = context.rules.entries.schema().zip(context.types.entries.schema());
                 let path = match property {
-                    Some(_) => place.path.field(name),
-                    None => place.path.key(name),
+                    Some(_) => context.path.field(name),
+                    None => context.path.key(name),
                 };
                 descend(value, old, property.or(entry), path, errors);
             }
@@ -104,7 +100,7 @@ fn descend(
 ) {
     if let Some((rules, types)) = schemas {
         let is_object = types.embedded_resource;
-        let place = VisitContext { rules, types, is_object, path };
-        visit(value, old, &place, errors);
+        let context = VisitContext { rules, types, is_object, path };
+        visit(value, old, &context, errors);
     }
 }

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use regex::Regex;
 use serde_json::Value;
 
-use super::{formats::Format, rules::Rule};
+use super::{field_error::FieldPath, formats::Format, rules::Rule};
 
-/// A JSON type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JsonType {
     Array,
@@ -57,7 +56,6 @@ pub(super) struct Schema {
 /// The `additionalProperties` setting of an object schema.
 #[derive(Debug, Default)]
 pub(super) enum AdditionalProperties {
-    /// `additionalProperties` is not set.
     #[default]
     Unspecified,
     /// Any additional property is allowed (`true`).
@@ -120,6 +118,18 @@ impl Schema {
     /// Returns the schema of the property `name`, falling back to `additionalProperties`.
     pub(super) fn field(&self, name: &str) -> Option<&Schema> {
         self.properties.get(name).or(self.entries.schema())
+    }
+
+    /// Like [`Self::field`], with the field's path below `parent`: `.name` for a property, `[name]` for a map entry.
+    pub(super) fn field_with_path(
+        &self,
+        name: &str,
+        parent: &FieldPath,
+    ) -> Option<(&Self, FieldPath)> {
+        match self.properties.get(name) {
+            Some(property) => Some((property, parent.field(name))),
+            None => Some((self.entries.schema()?, parent.key(name))),
+        }
     }
 
     /// Returns all direct subschemas, including those of `allOf`, `anyOf`, `oneOf` and `not`.

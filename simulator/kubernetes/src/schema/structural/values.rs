@@ -20,13 +20,13 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
 
 /// The result of validating one value.
 #[derive(Debug, Default)]
-pub(super) struct ValidationResult {
+pub(super) struct Outcome {
     errors: Vec<FieldError>,
     /// The number of checks that passed. If all alternatives fail, the one with the most passes is reported.
     passed: usize,
 }
 
-impl ValidationResult {
+impl Outcome {
     fn add_check(&mut self, error: Option<FieldError>) {
         match error {
             Some(error) => self.errors.push(error),
@@ -46,30 +46,31 @@ fn validate_value(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-) -> ValidationResult {
-    let mut outcome = validate_without_ratcheting(value, old, schema, path);
+) -> Outcome {
+    let mut outcome = validate_strictly(value, old, schema, path);
     if old == Some(value) {
         outcome.errors.clear();
     }
     outcome
 }
 
-fn validate_without_ratcheting(
+/// Validates a value without ratcheting at this level.
+fn validate_strictly(
     value: &Value,
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-) -> ValidationResult {
-    let mut outcome = ValidationResult::default();
+) -> Outcome {
+    let mut outcome = Outcome::default();
     outcome.add_check(check_type(value, schema, path));
     if value.is_null() {
-        outcome.add_check(limits::check_enum(value, &schema.limits, path));
+        outcome.add_check(schema.limits.check_enum(value, path));
         return outcome;
     }
     check_combinators(value, old, schema, path, &mut outcome);
     match value {
-        Value::String(text) => limits::check_string(text, &schema.limits, path, &mut outcome),
-        Value::Number(number) => limits::check_number(number, &schema.limits, path, &mut outcome),
+        Value::String(text) => schema.limits.check_string(text, path, &mut outcome),
+        Value::Number(number) => schema.limits.check_number(number, path, &mut outcome),
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
                 if let Some(below) = &schema.items {
@@ -77,11 +78,11 @@ fn validate_without_ratcheting(
                     outcome.merge(validate_value(item, old, below, &path.index(i)));
                 }
             }
-            limits::check_item_count(items, &schema.limits, path, &mut outcome);
+            schema.limits.check_item_count(items.len() as u64, path, &mut outcome);
         }
         _ => {}
     }
-    outcome.add_check(limits::check_enum(value, &schema.limits, path));
+    outcome.add_check(schema.limits.check_enum(value, path));
     if let Value::Object(fields) = value {
         check_fields(fields, old, schema, path, &mut outcome);
     }
@@ -124,16 +125,13 @@ fn check_fields(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut ValidationResult,
+    outcome: &mut Outcome,
 ) {
-    limits::check_property_count(fields.len(), &schema.limits, path, outcome);
+    schema.limits.check_property_count(fields.len() as u64, path, outcome);
     for (name, value) in fields {
-        let old = correlation::old_field(old, name);
-        let path = path.field(name);
-        if let Some(property) = schema.properties.get(name) {
-            outcome.merge(validate_value(value, old, property, &path));
-        } else if let Some(entry) = schema.entries.schema() {
-            outcome.merge(validate_value(value, old, entry, &path));
+        if let Some(below) = schema.field(name) {
+            let old = correlation::old_field(old, name);
+            outcome.merge(validate_value(value, old, below, &path.field(name)));
         }
     }
     for name in &schema.limits.required {
@@ -148,23 +146,23 @@ fn check_combinators(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut ValidationResult,
+    outcome: &mut Outcome,
 ) {
-    let complaint = |what: String| {
+    let violation = |what: String| {
         // These errors carry the field path only in their message.
         let detail = format!("{:?} must {what}", path.as_str());
         FieldError::new(&FieldPath::root(), ErrorKind::Invalid, "", detail)
     };
-    let check = |schema: &Schema| validate_without_ratcheting(value, old, schema, path);
+    let check = |schema: &Schema| validate_strictly(value, old, schema, path);
     if !schema.any_of.is_empty() {
-        let outcomes: Vec<ValidationResult> = schema.any_of.iter().map(check).collect();
+        let outcomes: Vec<Outcome> = schema.any_of.iter().map(check).collect();
         if !outcomes.iter().any(|outcome| outcome.errors.is_empty()) {
-            outcome.errors.push(complaint("validate at least one schema (anyOf)".into()));
+            outcome.errors.push(violation("validate at least one schema (anyOf)".into()));
             outcome.merge(closest_match(outcomes));
         }
     }
     if !schema.one_of.is_empty() {
-        let outcomes: Vec<ValidationResult> = schema.one_of.iter().map(check).collect();
+        let outcomes: Vec<Outcome> = schema.one_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let found = match valid {
             1 => None,
@@ -173,34 +171,29 @@ fn check_combinators(
         };
         if let Some(found) = found {
             let what = format!("validate one and only one schema (oneOf). {found}");
-            outcome.errors.push(complaint(what));
+            outcome.errors.push(violation(what));
             if valid == 0 {
                 outcome.merge(closest_match(outcomes));
             }
         }
     }
     if !schema.all_of.is_empty() {
-        let outcomes: Vec<ValidationResult> = schema.all_of.iter().map(check).collect();
+        let outcomes: Vec<Outcome> = schema.all_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let all = outcomes.len();
         outcomes.into_iter().for_each(|other| outcome.merge(other));
         if valid < all {
             let none = if valid == 0 { ". None validated" } else { "" };
-            outcome.errors.push(complaint(format!("validate all the schemas (allOf){none}")));
+            outcome.errors.push(violation(format!("validate all the schemas (allOf){none}")));
         }
     }
     if schema.not.as_deref().is_some_and(|not| check(not).errors.is_empty()) {
-        outcome.errors.push(complaint("not validate the schema (not)".into()));
+        outcome.errors.push(violation("not validate the schema (not)".into()));
     }
 }
 
 /// Returns the first of the alternatives with the most checks passed.
-fn closest_match(outcomes: Vec<ValidationResult>) -> ValidationResult {
-    let mut best = ValidationResult::default();
-    for (i, outcome) in outcomes.into_iter().enumerate() {
-        if i == 0 || outcome.passed > best.passed {
-            best = outcome;
-        }
-    }
-    best
+fn closest_match(outcomes: Vec<Outcome>) -> Outcome {
+    let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
+    best.unwrap_or_default()
 }

@@ -44,12 +44,11 @@ fn parse_schemas() -> BuiltinSchemas {
         }
         let api_version = if group.is_empty() { version } else { format!("{group}/{version}") };
         record.kinds.insert((api_version, text("kind")), name.clone());
-        let fields = schema["properties"].as_object_mut().into_iter();
-        fields.for_each(|fields| {
+        if let Some(fields) = schema["properties"].as_object_mut() {
             for (name, field) in &record.object {
                 fields.entry(name).or_insert_with(|| field.clone());
             }
-        });
+        }
     }
     record
 }

@@ -37,10 +37,8 @@ impl TypeSchema {
             let kinds = recorded_schemas().kinds.iter();
             let kinds = kinds.map(|((api_version, kind), name)| {
                 let (group, _) = api_version.rsplit_once('/').unwrap_or_default();
-                (
-                    format!("{group} {kind}"),
-                    open_api::built_in_type(&recorded_schemas().definitions[name]),
-                )
+                let schema = &recorded_schemas().definitions[name];
+                (format!("{group} {kind}"), open_api::built_in_type(schema))
             });
             kinds.collect()
         });
@@ -56,11 +54,7 @@ impl TypeSchema {
     /// Returns the fallback schema for an unknown kind: maps are granular and lists are atomic.
     #[must_use]
     pub fn deduced() -> Self {
-        Self {
-            root: TypeNode::open(),
-            zero: Value::Object(serde_json::Map::new()),
-            status_subresource: false,
-        }
+        Self { root: TypeNode::open(), zero: serde_json::json!({}), status_subresource: false }
     }
 
     /// Sets whether the resource has a `status` subresource. Built-in schemas already have this set.
@@ -137,8 +131,7 @@ static LEAF_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(Shape
 
 impl TypeNode {
     pub(super) fn new(shape: Shape) -> Arc<Self> {
-        let patch = PatchStrategy::default();
-        Arc::new(Self { shape, patch })
+        Arc::new(Self { shape, patch: PatchStrategy::default() })
     }
 
     pub(super) fn open() -> Arc<Self> {

@@ -28,11 +28,8 @@ pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
     let mut fields = property_nodes(schema, open);
     add_object_fields(&mut fields);
     let rest = additional_fields(schema, open);
-    TypeSchema {
-        root: TypeNode::new(Shape::Map { fields, rest }),
-        zero: Value::Object(Map::new()),
-        status_subresource: false,
-    }
+    let root = TypeNode::new(Shape::Map { fields, rest });
+    TypeSchema { root, zero: Value::Object(Map::new()), status_subresource: false }
 }
 
 /// Builds the type of a built-in kind from its OpenAPI schema.
@@ -114,12 +111,8 @@ fn object_shape(schema: &Value, open: bool) -> Shape {
 }
 
 fn property_nodes(schema: &Value, open: bool) -> BTreeMap<String, Arc<TypeNode>> {
-    let properties = schema.get("properties").and_then(Value::as_object);
-    properties
-        .into_iter()
-        .flatten()
-        .map(|(name, schema)| (name.clone(), build_node(schema, open)))
-        .collect()
+    let properties = schema["properties"].as_object().into_iter().flatten();
+    properties.map(|(name, schema)| (name.clone(), build_node(schema, open))).collect()
 }
 
 fn additional_fields(schema: &Value, open: bool) -> AdditionalFields {

@@ -38,13 +38,12 @@ pub(super) fn reorder(
     key: &str,
 ) -> Vec<Value> {
     let listed = order.and_then(Value::as_array).map_or(patch, Vec::as_slice);
-    let rank =
-        |item: &Value| listed.iter().position(|other| item_key(other, key) == item_key(item, key));
+    let position = |list: &[Value], item: &Value| {
+        list.iter().position(|other| item_key(other, key) == item_key(item, key))
+    };
     let (mut ranked, server_only): (Vec<Value>, Vec<Value>) =
-        merged.into_iter().partition(|item| rank(item).is_some());
-    ranked.sort_by_key(|item| rank(item));
-    let place =
-        |item: &Value| live.iter().position(|other| item_key(other, key) == item_key(item, key));
+        merged.into_iter().partition(|item| position(listed, item).is_some());
+    ranked.sort_by_key(|item| position(listed, item));
     let mut sorted = Vec::with_capacity(ranked.len() + server_only.len());
     let (mut ranked, mut server_only) =
         (ranked.into_iter().peekable(), server_only.into_iter().peekable());
@@ -53,7 +52,7 @@ pub(super) fn reorder(
             (None, None) => return sorted,
             (Some(_), None) => ranked.next(),
             (None, Some(_)) => server_only.next(),
-            (Some(a), Some(b)) => match (place(a), place(b)) {
+            (Some(a), Some(b)) => match (position(live, a), position(live, b)) {
                 (Some(a), Some(b)) if b < a => server_only.next(),
                 _ => ranked.next(),
             },

@@ -21,10 +21,11 @@ pub enum SchemaError {
     NotModelled {
         /// The location in the schema.
         path: String,
-        /// The feature that is not modelled.
         what: String,
     },
 }
+
+pub(crate) type SchemaResult<T> = Result<T, SchemaError>;
 
 impl From<FieldError> for SchemaError {
     fn from(error: FieldError) -> Self {

@@ -3,17 +3,17 @@
 use regex::Regex;
 use serde_json::{Map, Value};
 
-use super::{SchemaError, SchemaPath};
+use super::{SchemaPath, SchemaResult};
 use crate::schema::structural::{
     formats,
     rules::Rule,
     schema::{Bound, JsonType, ListType, ValueConstraints},
 };
 
-/// Reads the keywords of one schema whose values are not subschemas, such as `type` and `maxLength`.
+/// Reads the keywords of one schema.
 pub(super) struct KeywordReader<'a> {
     pub(super) fields: &'a Map<String, Value>,
-    pub(super) place: &'a SchemaPath,
+    pub(super) path: &'a SchemaPath,
 }
 
 impl KeywordReader<'_> {
@@ -35,12 +35,10 @@ impl KeywordReader<'_> {
     }
 
     fn parse_bound(&self, keyword: &str, exclusive: &str) -> Option<Bound> {
-        let value = self.get_f64(keyword)?;
-        let exclusive = self.get_bool(exclusive);
-        Some(Bound { value, exclusive })
+        Some(Bound { value: self.get_f64(keyword)?, exclusive: self.get_bool(exclusive) })
     }
 
-    pub(super) fn parse_type(&self) -> Result<Option<JsonType>, SchemaError> {
+    pub(super) fn parse_type(&self) -> SchemaResult<Option<JsonType>> {
         let Some(name) = self.get_str("type") else {
             return Ok(None);
         };
@@ -52,16 +50,12 @@ impl KeywordReader<'_> {
             JsonType::Object,
             JsonType::String,
         ];
-        match types.into_iter().find(|kind| kind.name() == name) {
-            Some(kind) => Ok(Some(kind)),
-            None => {
-                let names = types.map(JsonType::name);
-                Err(self.place.child("type").unsupported(name, &names))
-            }
-        }
+        let kind = types.into_iter().find(|kind| kind.name() == name);
+        let unknown = || self.path.child("type").unsupported(name, &types.map(JsonType::name));
+        kind.map(Some).ok_or_else(unknown)
     }
 
-    pub(super) fn parse_list_type(&self) -> Result<ListType, SchemaError> {
+    pub(super) fn parse_list_type(&self) -> SchemaResult<ListType> {
         match self.get_str("x-kubernetes-list-type") {
             None | Some("atomic") => Ok(ListType::Atomic),
             Some("set") => Ok(ListType::Set),
@@ -69,35 +63,34 @@ impl KeywordReader<'_> {
                 let keys = self.get_strings("x-kubernetes-list-map-keys");
                 if keys.is_empty() {
                     let detail = "must not be empty if x-kubernetes-list-type is map";
-                    let place = self.place.child("x-kubernetes-list-map-keys");
-                    return Err(place.required(detail));
+                    let path = self.path.child("x-kubernetes-list-map-keys");
+                    return Err(path.required(detail));
                 }
                 Ok(ListType::Map(keys))
             }
             Some(other) => {
-                let place = self.place.child("x-kubernetes-list-type");
-                Err(place.unsupported(other, &["atomic", "set", "map"]))
+                let path = self.path.child("x-kubernetes-list-type");
+                Err(path.unsupported(other, &["atomic", "set", "map"]))
             }
         }
     }
 
-    fn get_strings(&self, keyword: &str) -> Vec<String> {
-        let strings = self.fields.get(keyword).and_then(Value::as_array);
-        let strings = strings.into_iter().flatten().filter_map(Value::as_str);
-        strings.map(str::to_owned).collect()
+    pub(super) fn get_list(&self, keyword: &str) -> &[Value] {
+        self.fields.get(keyword).and_then(Value::as_array).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn parse_constraints(&self) -> Result<ValueConstraints, SchemaError> {
+    fn get_strings(&self, keyword: &str) -> Vec<String> {
+        self.get_list(keyword).iter().filter_map(Value::as_str).map(str::to_owned).collect()
+    }
+
+    pub(super) fn parse_constraints(&self) -> SchemaResult<ValueConstraints> {
         let format = self.get_str("format").map(|format| {
-            let place = self.place.child("format");
-            formats::find_format(format).map_err(|what| place.not_modelled(what))
+            let path = self.path.child("format");
+            formats::find_format(format).map_err(|what| path.not_modelled(what))
         });
         Ok(ValueConstraints {
             required: self.get_strings("required"),
-            one_of_values: (self.fields.get("enum"))
-                .and_then(Value::as_array)
-                .cloned()
-                .unwrap_or_default(),
+            one_of_values: self.get_list("enum").to_vec(),
             maximum: self.parse_bound("maximum", "exclusiveMaximum"),
             minimum: self.parse_bound("minimum", "exclusiveMinimum"),
             multiple_of: self.get_f64("multipleOf"),
@@ -112,24 +105,19 @@ impl KeywordReader<'_> {
         })
     }
 
-    fn parse_pattern(&self) -> Result<Option<Regex>, SchemaError> {
+    fn parse_pattern(&self) -> SchemaResult<Option<Regex>> {
         let Some(pattern) = self.get_str("pattern") else {
             return Ok(None);
         };
         Regex::new(pattern).map(Some).map_err(|error| {
             let detail = format!("must be a valid regular expression, but isn't: {error}");
-            self.place.child("pattern").invalid(pattern, detail)
+            self.path.child("pattern").invalid(pattern, detail)
         })
     }
 
-    pub(super) fn parse_rules(&self) -> Result<Vec<Rule>, SchemaError> {
-        let rules = self.fields.get("x-kubernetes-validations").and_then(Value::as_array);
-        let place = self.place.child("x-kubernetes-validations");
-        rules
-            .into_iter()
-            .flatten()
-            .enumerate()
-            .map(|(i, rule)| Rule::parse(rule, &place.key(&i.to_string())))
-            .collect()
+    pub(super) fn parse_rules(&self) -> SchemaResult<Vec<Rule>> {
+        let rules = self.get_list("x-kubernetes-validations").iter().enumerate();
+        let path = self.path.child("x-kubernetes-validations");
+        rules.map(|(i, rule)| Rule::parse(rule, &path.key(&i.to_string()))).collect()
     }
 }

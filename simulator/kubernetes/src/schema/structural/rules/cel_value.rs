@@ -53,11 +53,8 @@ pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
         }
     }
     if let Some(metadata) = fields.get("metadata") {
-        let visible = ["name", "generateName"].into_iter();
-        let visible = visible.filter_map(|name| {
-            let value = metadata.get(name)?;
-            Some((string_key(name), from_json(value, None)))
-        });
+        let field = |name: &str| Some((string_key(name), from_json(metadata.get(name)?, None)));
+        let visible = ["name", "generateName"].into_iter().filter_map(field);
         map.insert(string_key("metadata"), to_map(visible.collect()));
     }
     to_map(map)
@@ -80,31 +77,24 @@ pub(super) fn from_json(value: &Value, schema: Option<&Schema>) -> CelValue {
             Some(schema) if !schema.properties.is_empty() => to_map(struct_fields(value, schema)),
             _ => {
                 let below = schema.and_then(|schema| schema.entries.schema());
-                let entries = fields.iter();
-                to_map(
-                    entries
-                        .map(|(name, value)| (string_key(name), from_json(value, below)))
-                        .collect(),
-                )
+                let entries = fields.iter().map(|(k, v)| (string_key(k), from_json(v, below)));
+                to_map(entries.collect())
             }
         },
     }
 }
 
-/// Converts an `Option` to a CEL optional value.
 pub(super) fn to_optional(value: Option<CelValue>) -> CelValue {
     let optional = value.map_or_else(OptionalValue::none, OptionalValue::of);
     CelValue::Opaque(Arc::new(optional))
 }
 
 fn struct_fields(value: &Value, schema: &Schema) -> HashMap<Key, CelValue> {
-    let fields = value.as_object().into_iter().flatten();
-    fields
-        .filter_map(|(name, value)| {
-            let below = schema.properties.get(name)?;
-            Some((string_key(&escape_field_name(name)), from_json(value, Some(below))))
-        })
-        .collect()
+    let fields = value.as_object().into_iter().flatten().filter_map(|(name, value)| {
+        let below = schema.properties.get(name)?;
+        Some((string_key(&escape_field_name(name)), from_json(value, Some(below))))
+    });
+    fields.collect()
 }
 
 fn to_map(map: HashMap<Key, CelValue>) -> CelValue {

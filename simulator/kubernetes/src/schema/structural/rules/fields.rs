@@ -10,13 +10,9 @@ use kube_cel::cel::{
 use super::cel_value;
 use crate::schema::structural::schema::{JsonType, Schema};
 
-/// The schema inferred for a CEL expression.
-enum InferredSchema<'a> {
-    /// The expression has this schema. `object` is true for a whole resource with metadata.
-    Value { schema: &'a Schema, object: bool },
-    /// The schema is unknown: the expression is computed or refers to a value without a schema.
-    Nothing,
-}
+/// The schema of a CEL expression, and whether it is a whole resource with metadata. `None` if the expression is
+/// computed or refers to a value without a schema.
+type Inferred<'a> = Option<(&'a Schema, bool)>;
 
 /// Checks a CEL rule against the schema.
 ///
@@ -25,46 +21,36 @@ enum InferredSchema<'a> {
 /// Returns the real compiler's message for the first undefined field, or if the rule is not boolean.
 pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
     match infer_schema(rule, schema, object)? {
-        InferredSchema::Value { schema, .. } if is_non_boolean(schema) => {
+        Some((schema, _)) if schema.kind.is_some_and(|kind| kind != JsonType::Boolean) => {
             Err("cel expression must evaluate to a bool".to_owned())
         }
         _ => Ok(()),
     }
 }
 
-fn is_non_boolean(schema: &Schema) -> bool {
-    schema.kind.is_some_and(|kind| kind != JsonType::Boolean)
-}
-
 fn infer_schema<'a>(
     expr: &IdedExpr,
     root: &'a Schema,
     object: bool,
-) -> Result<InferredSchema<'a>, String> {
+) -> Result<Inferred<'a>, String> {
     let visit = |expr| infer_schema(expr, root, object);
     match &expr.expr {
         Expr::Ident(name) if name == "self" || name == "oldSelf" => {
-            return Ok(InferredSchema::Value { schema: root, object });
+            return Ok(Some((root, object)));
         }
         Expr::Select(select) => {
-            return match visit(&select.operand)? {
-                InferredSchema::Value { schema, object } => {
-                    select_field(schema, object, &select.field)
-                }
-                InferredSchema::Nothing => Ok(InferredSchema::Nothing),
-            };
+            if let Some((schema, object)) = visit(&select.operand)? {
+                return select_field(schema, object, &select.field);
+            }
         }
         Expr::Call(call) => {
-            let operand = call.target.iter().map(AsRef::as_ref).chain(&call.args);
-            let mut operands = Vec::new();
-            for expr in operand {
-                operands.push(visit(expr)?);
-            }
-            if let (operators::INDEX, Some(InferredSchema::Value { schema, .. })) =
+            let operands = call.target.iter().map(AsRef::as_ref).chain(&call.args);
+            let operands = operands.map(visit).collect::<Result<Vec<_>, _>>()?;
+            if let (operators::INDEX, Some(Some((schema, _)))) =
                 (call.func_name.as_str(), operands.first())
             {
                 let below = schema.items.as_deref().or(schema.entries.schema());
-                return Ok(below.map_or(InferredSchema::Nothing, inferred_from));
+                return Ok(below.and_then(inferred_from));
             }
         }
         Expr::List(list) => list.elements.iter().try_for_each(|expr| visit(expr).map(drop))?,
@@ -80,34 +66,24 @@ fn infer_schema<'a>(
         }
         _ => {}
     }
-    Ok(InferredSchema::Nothing)
+    Ok(None)
 }
 
-fn inferred_from(schema: &Schema) -> InferredSchema<'_> {
-    let object = schema.embedded_resource;
-    InferredSchema::Value { schema, object }
+fn inferred_from(schema: &Schema) -> Inferred<'_> {
+    Some((schema, schema.embedded_resource))
 }
 
-fn select_field<'a>(
-    schema: &'a Schema,
-    object: bool,
-    name: &str,
-) -> Result<InferredSchema<'a>, String> {
+fn select_field<'a>(schema: &'a Schema, object: bool, name: &str) -> Result<Inferred<'a>, String> {
     if object && ["apiVersion", "kind", "metadata"].contains(&name) {
-        return Ok(InferredSchema::Nothing);
+        return Ok(None);
     }
     let mut properties = schema.properties.iter();
-    if let Some((_, below)) =
-        properties.find(|(field, _)| cel_value::escape_field_name(field) == name)
-    {
+    let property = properties.find(|(field, _)| cel_value::escape_field_name(field) == name);
+    if let Some(below) = property.map(|(_, below)| below).or(schema.entries.schema()) {
         return Ok(inferred_from(below));
     }
-    if let Some(below) = schema.entries.schema() {
-        return Ok(inferred_from(below));
-    }
-    let anything = schema.kind != Some(JsonType::Object) || schema.properties.is_empty();
-    if anything {
-        return Ok(InferredSchema::Nothing);
+    if schema.kind != Some(JsonType::Object) || schema.properties.is_empty() {
+        return Ok(None);
     }
     Err(format!("compilation failed: undefined field '{name}'"))
 }

@@ -21,25 +21,20 @@ pub(super) static BASE_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MissingFunction {
     /// A real API server has the function, but the simulator does not model it.
-    Here,
+    NotModelled,
     /// A real API server does not have the function either.
-    Everywhere,
+    Unknown,
 }
 
-/// Checks that a CEL function is available.
-///
-/// # Errors
-///
-/// Fails if the function is unknown or not modelled.
 pub(super) fn check_function(function: &str) -> Result<(), MissingFunction> {
     // Operator names start with a symbol.
     let operator = !function.starts_with(|c: char| c.is_ascii_alphabetic());
     if operator || SUPPORTED_FUNCTIONS.contains(&function) {
         Ok(())
     } else if UNMODELLED_FUNCTIONS.contains(&function) {
-        Err(MissingFunction::Here)
+        Err(MissingFunction::NotModelled)
     } else {
-        Err(MissingFunction::Everywhere)
+        Err(MissingFunction::Unknown)
     }
 }
 

@@ -14,11 +14,10 @@ use super::{
 };
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
-    parse::{SchemaError, SchemaPath},
+    parse::{SchemaPath, SchemaResult},
     schema::Schema,
 };
 
-/// A compiled CEL validation rule.
 #[derive(Debug)]
 pub(crate) struct Rule {
     rule: String,
@@ -41,7 +40,7 @@ pub(super) struct RuleInput<'a> {
     pub(super) is_object: bool,
     pub(super) path: &'a FieldPath,
     /// `value` and `old` converted to CEL values, computed once and shared by all rules.
-    pub(super) seen: OnceCell<(CelValue, Option<CelValue>)>,
+    pub(super) converted: OnceCell<(CelValue, Option<CelValue>)>,
 }
 
 impl RuleInput<'_> {
@@ -53,7 +52,7 @@ impl RuleInput<'_> {
                 cel_value::from_json(value, Some(self.schema))
             }
         };
-        self.seen.get_or_init(|| (convert(self.value), self.old.map(convert)))
+        self.converted.get_or_init(|| (convert(self.value), self.old.map(convert)))
     }
 }
 
@@ -63,22 +62,22 @@ impl Rule {
     /// # Errors
     ///
     /// Fails if the rule does not compile or uses a function that is not modelled.
-    pub(crate) fn parse(rule: &Value, place: &SchemaPath) -> Result<Self, SchemaError> {
+    pub(crate) fn parse(rule: &Value, path: &SchemaPath) -> SchemaResult<Self> {
         let text = |name| rule.get(name).and_then(Value::as_str).unwrap_or_default().trim();
         let source = text("rule");
         if source.is_empty() {
-            return Err(place.child("rule").required("rule is not specified"));
+            return Err(path.child("rule").required("rule is not specified"));
         }
-        let program = compile(source, rule, &place.child("rule"))?;
+        let program = compile(source, rule, &path.child("rule"))?;
         let message_expression = match text("messageExpression") {
             "" => None,
-            source => Some(compile(source, rule, &place.child("messageExpression"))?),
+            source => Some(compile(source, rule, &path.child("messageExpression"))?),
         };
         Ok(Self {
             rule: source.to_owned(),
             message: text("message").to_owned(),
             message_expression,
-            kind: parse_reason(text("reason"), place)?,
+            kind: parse_reason(text("reason"), path)?,
             field_path: normalize_path(text("fieldPath")),
             optional_old_self: rule.get("optionalOldSelf") == Some(&Value::Bool(true)),
             uses_old_self: program.references().has_variable("oldSelf"),
@@ -87,23 +86,19 @@ impl Rule {
         })
     }
 
-    /// Checks the rule's field references against the schema.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the rule refers to a field that the schema does not declare.
+    /// Checks that the rule refers only to fields that the schema declares.
     pub(crate) fn check_fields(
         &self,
         schema: &Schema,
         is_object: bool,
-        place: &SchemaPath,
-    ) -> Result<(), SchemaError> {
+        path: &SchemaPath,
+    ) -> SchemaResult<()> {
         if self.optional_old_self {
             // `oldSelf` is an optional here, so its selections cannot be checked against the schema.
             return Ok(());
         }
         fields::check_rule(self.program.expression(), schema, is_object).map_err(|detail| {
-            place.child("rule").invalid_verbatim(format_rule(&self.source), detail)
+            path.child("rule").invalid_verbatim(format_rule(&self.source), detail)
         })
     }
 
@@ -163,9 +158,9 @@ impl Rule {
     }
 }
 
-fn compile(source: &str, rule: &Value, place: &SchemaPath) -> Result<Program, SchemaError> {
+fn compile(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
     let program = Program::compile(source).map_err(|error| {
-        place.invalid_verbatim(format_rule(rule), format!("compilation failed: {error}"))
+        path.invalid_verbatim(format_rule(rule), format!("compilation failed: {error}"))
     })?;
     let references = program.references();
     let mut called: Vec<&str> = references.functions();
@@ -173,12 +168,12 @@ fn compile(source: &str, rule: &Value, place: &SchemaPath) -> Result<Program, Sc
     let unknown = called.iter().find_map(|name| Some((name, library::check_function(name).err()?)));
     match unknown {
         None => Ok(program),
-        Some((name, library::MissingFunction::Here)) => {
-            Err(place.not_modelled(format!("the CEL function {name:?}")))
+        Some((name, library::MissingFunction::NotModelled)) => {
+            Err(path.not_modelled(format!("the CEL function {name:?}")))
         }
-        Some((name, library::MissingFunction::Everywhere)) => {
+        Some((name, library::MissingFunction::Unknown)) => {
             let detail = format!("compilation failed: undeclared reference to '{name}'");
-            Err(place.invalid_verbatim(format_rule(rule), detail))
+            Err(path.invalid_verbatim(format_rule(rule), detail))
         }
     }
 }
@@ -198,22 +193,12 @@ fn format_rule(rule: &Value) -> String {
     )
 }
 
-fn parse_reason(reason: &str, place: &SchemaPath) -> Result<ErrorKind, SchemaError> {
-    match reason {
-        "" | "FieldValueInvalid" => Ok(ErrorKind::Invalid),
-        "FieldValueForbidden" => Ok(ErrorKind::Forbidden),
-        "FieldValueRequired" => Ok(ErrorKind::Required),
-        "FieldValueDuplicate" => Ok(ErrorKind::Duplicate),
-        other => Err(place.child("reason").unsupported(
-            other,
-            &[
-                "FieldValueDuplicate",
-                "FieldValueForbidden",
-                "FieldValueInvalid",
-                "FieldValueRequired",
-            ],
-        )),
-    }
+fn parse_reason(reason: &str, path: &SchemaPath) -> SchemaResult<ErrorKind> {
+    let kinds =
+        [ErrorKind::Duplicate, ErrorKind::Forbidden, ErrorKind::Invalid, ErrorKind::Required];
+    let reason = if reason.is_empty() { ErrorKind::Invalid.reason() } else { reason };
+    let kind = kinds.into_iter().find(|kind| kind.reason() == reason);
+    kind.ok_or_else(|| path.child("reason").unsupported(reason, &kinds.map(ErrorKind::reason)))
 }
 
 /// Converts a rule's `fieldPath` to the form used in errors: `.a.b['c']` becomes `a.b[c]`.

@@ -4,7 +4,7 @@
 
 use serde_json::{Number, Value};
 
-use super::ValidationResult;
+use super::Outcome;
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
     schema::{Bound, ValueConstraints},
@@ -15,117 +15,84 @@ fn invalid_error(path: &FieldPath, value: impl Into<Value>, what: &str) -> Field
     FieldError::new(path, ErrorKind::Invalid, value, detail)
 }
 
-pub(super) fn check_string(
-    text: &str,
-    limits: &ValueConstraints,
-    path: &FieldPath,
-    outcome: &mut ValidationResult,
-) {
-    outcome.add_check(check_length_and_pattern(text, limits, path));
-    if let Some(format) = limits.format {
-        let error = || {
-            let name = path.as_str();
-            let detail = format!("{name} in body must be of type {}: {text:?}", format.name);
-            FieldError::new(path, ErrorKind::TypeInvalid, text, detail)
-        };
-        outcome.add_check((!format.accepts(text)).then(error));
+impl ValueConstraints {
+    pub(super) fn check_string(&self, text: &str, path: &FieldPath, outcome: &mut Outcome) {
+        outcome.add_check(self.check_length_and_pattern(text, path));
+        if let Some(format) = self.format {
+            let error = || {
+                let name = path.as_str();
+                let detail = format!("{name} in body must be of type {}: {text:?}", format.name);
+                FieldError::new(path, ErrorKind::TypeInvalid, text, detail)
+            };
+            outcome.add_check((!format.accepts(text)).then(error));
+        }
     }
-}
 
-fn check_length_and_pattern(
-    text: &str,
-    limits: &ValueConstraints,
-    path: &FieldPath,
-) -> Option<FieldError> {
-    let length = text.chars().count() as u64;
-    if let Some(max) = limits.max_length.filter(|max| length > *max) {
-        let unit = if max == 1 { "byte" } else { "bytes" };
-        let detail = format!("may not be more than {max} {unit}");
-        return Some(FieldError::new(path, ErrorKind::TooLong, Value::Null, detail));
+    fn check_length_and_pattern(&self, text: &str, path: &FieldPath) -> Option<FieldError> {
+        let length = text.chars().count() as u64;
+        if let Some(max) = self.max_length.filter(|max| length > *max) {
+            let unit = if max == 1 { "byte" } else { "bytes" };
+            let detail = format!("may not be more than {max} {unit}");
+            return Some(FieldError::new(path, ErrorKind::TooLong, Value::Null, detail));
+        }
+        if let Some(min) = self.min_length.filter(|min| length < *min) {
+            return Some(invalid_error(path, text, &format!("be at least {min} chars long")));
+        }
+        let pattern = self.pattern.as_ref()?;
+        (!pattern.is_match(text)).then(|| invalid_error(path, text, &format!("match '{pattern}'")))
     }
-    if let Some(min) = limits.min_length.filter(|min| length < *min) {
-        return Some(invalid_error(path, text, &format!("be at least {min} chars long")));
-    }
-    let pattern = limits.pattern.as_ref()?;
-    if pattern.is_match(text) {
-        return None;
-    }
-    Some(invalid_error(path, text, &format!("match '{pattern}'")))
-}
 
-pub(super) fn check_number(
-    number: &Number,
-    limits: &ValueConstraints,
-    path: &FieldPath,
-    outcome: &mut ValidationResult,
-) {
-    let value = number.as_f64().unwrap_or(f64::NAN);
-    let complain = |what: String| invalid_error(path, Value::Number(number.clone()), &what);
-    if let Some(factor) = limits.multiple_of {
-        let off = (value / factor).fract() != 0.0;
-        outcome.add_check(off.then(|| complain(format!("be a multiple of {factor}"))));
+    pub(super) fn check_number(&self, number: &Number, path: &FieldPath, outcome: &mut Outcome) {
+        let value = number.as_f64().unwrap_or(f64::NAN);
+        let error = |what: String| invalid_error(path, Value::Number(number.clone()), &what);
+        if let Some(factor) = self.multiple_of {
+            let off = (value / factor).fract() != 0.0;
+            outcome.add_check(off.then(|| error(format!("be a multiple of {factor}"))));
+        }
+        if let Some(Bound { value: max, exclusive }) = self.maximum {
+            let above = value > max || (exclusive && value >= max);
+            let or_equal = if exclusive { "" } else { " or equal to" };
+            outcome.add_check(above.then(|| error(format!("be less than{or_equal} {max}"))));
+        }
+        if let Some(Bound { value: min, exclusive }) = self.minimum {
+            let below = value < min || (exclusive && value <= min);
+            let or_equal = if exclusive { "" } else { " or equal to" };
+            outcome.add_check(below.then(|| error(format!("be greater than{or_equal} {min}"))));
+        }
     }
-    if let Some(Bound { value: max, exclusive }) = limits.maximum {
-        let above = value > max || (exclusive && value >= max);
-        let or_equal = if exclusive { "" } else { " or equal to" };
-        outcome.add_check(above.then(|| complain(format!("be less than{or_equal} {max}"))));
-    }
-    if let Some(Bound { value: min, exclusive }) = limits.minimum {
-        let below = value < min || (exclusive && value <= min);
-        let or_equal = if exclusive { "" } else { " or equal to" };
-        outcome.add_check(below.then(|| complain(format!("be greater than{or_equal} {min}"))));
-    }
-}
 
-pub(super) fn check_enum(
-    value: &Value,
-    limits: &ValueConstraints,
-    path: &FieldPath,
-) -> Option<FieldError> {
-    let allowed = &limits.one_of_values;
-    if allowed.is_empty() || allowed.contains(value) {
-        return None;
-    }
-    let quoted: Vec<String> = allowed
-        .iter()
-        .map(|value| match value {
+    pub(super) fn check_enum(&self, value: &Value, path: &FieldPath) -> Option<FieldError> {
+        let allowed = &self.one_of_values;
+        if allowed.is_empty() || allowed.contains(value) {
+            return None;
+        }
+        let quote = |value: &Value| match value {
             Value::String(text) => format!("{text:?}"),
             other => format!("{:?}", other.to_string()),
-        })
-        .collect();
-    let detail = format!("supported values: {}", quoted.join(", "));
-    Some(FieldError::new(path, ErrorKind::NotSupported, value.clone(), detail))
-}
+        };
+        let quoted: Vec<String> = allowed.iter().map(quote).collect();
+        let detail = format!("supported values: {}", quoted.join(", "));
+        Some(FieldError::new(path, ErrorKind::NotSupported, value.clone(), detail))
+    }
 
-pub(super) fn check_item_count(
-    items: &[Value],
-    limits: &ValueConstraints,
-    path: &FieldPath,
-    outcome: &mut ValidationResult,
-) {
-    let size = items.len() as u64;
-    if let Some(min) = limits.min_items {
-        let error = || invalid_error(path, size, &format!("have at least {min} items"));
-        outcome.add_check((size < min).then(error));
+    pub(super) fn check_item_count(&self, size: u64, path: &FieldPath, outcome: &mut Outcome) {
+        if let Some(min) = self.min_items {
+            let error = || invalid_error(path, size, &format!("have at least {min} items"));
+            outcome.add_check((size < min).then(error));
+        }
+        if let Some(max) = self.max_items {
+            outcome.add_check((size > max).then(|| too_many_error(path, size, max)));
+        }
     }
-    if let Some(max) = limits.max_items {
-        outcome.add_check((size > max).then(|| too_many_error(path, size, max)));
-    }
-}
 
-pub(super) fn check_property_count(
-    size: usize,
-    limits: &ValueConstraints,
-    path: &FieldPath,
-    outcome: &mut ValidationResult,
-) {
-    let size = size as u64;
-    if let Some(min) = limits.min_properties {
-        let error = || invalid_error(path, size, &format!("have at least {min} properties"));
-        outcome.add_check((size < min).then(error));
-    }
-    if let Some(max) = limits.max_properties {
-        outcome.add_check((size > max).then(|| too_many_error(path, size, max)));
+    pub(super) fn check_property_count(&self, size: u64, path: &FieldPath, outcome: &mut Outcome) {
+        if let Some(min) = self.min_properties {
+            let error = || invalid_error(path, size, &format!("have at least {min} properties"));
+            outcome.add_check((size < min).then(error));
+        }
+        if let Some(max) = self.max_properties {
+            outcome.add_check((size > max).then(|| too_many_error(path, size, max)));
+        }
     }
 }
 
