@@ -19,10 +19,8 @@ pub struct DestructiveCall {
     pub before: DataPlacement,
 }
 
-/// The effect of a [`DestructiveCall`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallEffect {
-    /// Removes the member with this ID from the membership.
     RemovesMember(u64),
     /// Deletes the volumes of these PVCs, immediately or with the pods that use them.
     DropsVolumes(BTreeSet<String>),
@@ -50,7 +48,6 @@ pub struct DataPlacement {
     pub wanted: Option<u32>,
     /// IDs of the voters; `None` if no member reports the membership.
     pub voters: Option<BTreeSet<u64>>,
-    /// IDs of the learners.
     pub learners: BTreeSet<u64>,
     /// Every volume that the cluster's pods use or have used.
     pub volumes: Vec<VolumeState>,
@@ -72,7 +69,6 @@ pub struct VolumeState {
 /// One member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberData {
-    /// The etcd member ID.
     pub member: u64,
     /// The index of the last Raft entry that the member knows to be committed.
     pub committed: u64,
@@ -111,8 +107,8 @@ pub(crate) mod example {
     /// Returns a cluster with voters 1 to `voters`, of which `holders` have identical data.
     pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
         let claims = |but: u64| {
-            let others = holders.iter().filter(move |id| **id != but);
-            others.map(|id| format!("data-{id}")).collect()
+            let peers = holders.iter().filter(move |id| **id != but);
+            peers.map(|id| format!("data-{id}")).collect()
         };
         let volumes = holders.iter().map(|id| VolumeState {
             claim: format!("data-{id}"),
@@ -128,20 +124,12 @@ pub(crate) mod example {
         }
     }
 
-    /// Returns an observation that contains one destructive call.
     pub(crate) fn observation_with_call(act: CallEffect, before: DataPlacement) -> Observation {
-        Observation {
-            destructive_calls: vec![DestructiveCall {
-                at: Duration::from_secs(1),
-                call: "CALL".to_owned(),
-                act,
-                before,
-            }],
-            ..Observation::default()
-        }
+        let call =
+            DestructiveCall { at: Duration::from_secs(1), call: "CALL".to_owned(), act, before };
+        Observation { destructive_calls: vec![call], ..Observation::default() }
     }
 
-    /// Returns the PVC names of these members.
     pub(crate) fn claim_names(members: &[u64]) -> BTreeSet<String> {
         members.iter().map(|id| format!("data-{id}")).collect()
     }

@@ -18,7 +18,6 @@ use crate::destructive_call::DestructiveCall;
 pub struct Observation {
     /// When the observation completed, relative to the start of the run.
     pub at: Duration,
-    /// The EtcdCluster, if it exists.
     pub resource: Option<ObservedCluster>,
     /// The cluster's pods, sorted by name.
     pub pods: Vec<ObservedPod>,
@@ -68,7 +67,6 @@ pub struct ObservedBackup {
     pub content: Option<BackupContent>,
 }
 
-/// The contents of a completed backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupContent {
     /// The EtcdCluster that was backed up, as `NAMESPACE/NAME/UID`.
@@ -86,10 +84,8 @@ pub struct BackupContent {
 pub struct ObservedCluster {
     /// The UID, which distinguishes a recreated resource from its predecessor.
     pub uid: String,
-    /// The creation timestamp.
     pub created: Option<Timestamp>,
     pub annotations: BTreeMap<String, String>,
-    /// Generation of the spec.
     pub generation: i64,
     /// The desired number of members.
     pub wanted: u32,
@@ -110,22 +106,18 @@ pub struct ObservedCluster {
     pub conditions: Vec<Condition>,
     /// When the last backup drill (restore test) passed, according to the status.
     pub drilled: Option<String>,
-    /// Whether the EtcdCluster is being deleted.
     pub deleting: bool,
     /// Whether restarting healthy members requires an approval that the user has not given.
     pub awaits_approval: bool,
 }
 
-/// A status condition of an EtcdCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
     /// The condition type, such as `Available`, `Progressing` or `Degraded`.
     pub kind: String,
     /// The condition's status; `None` for `Unknown`.
     pub holds: Option<bool>,
-    /// The machine-readable reason.
     pub reason: String,
-    /// The human-readable message.
     pub message: String,
 }
 
@@ -145,19 +137,16 @@ impl ObservedCluster {
         self.conditions.iter().find(|it| it.kind == kind)?.holds
     }
 
-    /// Whether backups are scheduled.
     #[must_use]
     pub fn has_scheduled_backups(&self) -> bool {
         self.conditions.iter().any(|it| it.kind == "BackedUp")
     }
 }
 
-/// An observed member pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedPod {
     pub name: String,
     pub uid: String,
-    /// The creation timestamp.
     pub created: Option<Timestamp>,
     /// The name of the pod's node; empty until it is scheduled.
     pub node: String,
@@ -169,26 +158,19 @@ pub struct ObservedPod {
     pub volume_going: bool,
     /// Whether any of the pod's containers is running.
     pub running: bool,
-    /// Whether Kubernetes reports the pod as ready.
     pub ready: bool,
-    /// Whether the pod is terminating.
     pub deleting: bool,
-    /// The restart count of the pod's containers.
     pub restarts: u32,
     /// The status of the etcd member in this pod, if it answered.
     pub member: Option<MemberStatus>,
 }
 
-/// The status reported by one etcd member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The etcd cluster ID.
     pub cluster: u64,
-    /// The member ID.
     pub id: u64,
     /// The leader's member ID; 0 if this member knows no leader.
     pub leader: u64,
-    /// Whether the member is a learner.
     pub learner: bool,
     /// The index of the last applied Raft log entry.
     pub applied: u64,
@@ -196,7 +178,6 @@ pub struct MemberStatus {
     pub revision: i64,
     /// The size of the database file in bytes.
     pub database: i64,
-    /// The etcd version.
     pub version: String,
     /// The member list according to this member. Learners do not serve it.
     pub list: Option<MemberList>,
@@ -211,13 +192,11 @@ pub struct MemberList {
     pub members: Vec<ListedMember>,
 }
 
-/// An entry in an etcd member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ListedMember {
     pub id: u64,
     /// The member name; empty until the member has started.
     pub name: String,
-    /// Whether the member is a learner.
     pub learner: bool,
 }
 
@@ -229,14 +208,20 @@ impl ObservedPod {
     }
 }
 
+impl MemberStatus {
+    /// Whether the member considers itself the leader. In a split brain, several members do.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.leader == self.id
+    }
+}
+
 impl MemberList {
-    /// IDs of the voters.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<u64> {
         self.members.iter().filter(|member| !member.learner).map(|member| member.id).collect()
     }
 
-    /// IDs of all members.
     #[must_use]
     pub fn ids(&self) -> BTreeSet<u64> {
         self.members.iter().map(|member| member.id).collect()
@@ -254,12 +239,12 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether an in-place restore had already replaced `member` as a voter when the call `deed` was made. If the call
+    /// Whether an in-place restore had already replaced `member` as a voter when the call `call` was made. If the call
     /// recorded no voters, uses those of this observation.
     #[must_use]
-    pub fn was_replaced_by_restore(&self, deed: &DestructiveCall, member: u64) -> bool {
-        let told = || self.newest_member_list().map(|(_, list)| list.voters());
-        let voters = deed.before.voters.clone().or_else(told);
+    pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
+        let listed = || self.newest_member_list().map(|(_, list)| list.voters());
+        let voters = call.before.voters.clone().or_else(listed);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
@@ -338,9 +323,8 @@ pub(crate) mod example {
             ready: running.len() as u32,
             ..ObservedCluster::default()
         };
-        let at = Duration::from_secs(at);
         Observation {
-            at,
+            at: Duration::from_secs(at),
             resource: Some(resource),
             pods: pods.collect(),
             asked: true,

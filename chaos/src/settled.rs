@@ -41,8 +41,8 @@ impl Observation {
             if pod.volume_going {
                 return Err(format!("the PVC of {} was deleted", pod.name));
             }
-            let (size, wanted) = (&pod.volume_size, &resource.volume_size);
-            if size.is_some() && !is_same_quantity(size.as_deref(), wanted.as_deref()) {
+            let (size, desired) = (&pod.volume_size, &resource.volume_size);
+            if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let size = shown(&pod.volume_size);
                 return Err(format!("{} has a volume of {size}", pod.name));
             }
@@ -80,10 +80,8 @@ impl Observation {
             let list =
                 list.ok_or_else(|| format!("{} returned no linearizable member list", pod.name))?;
             if list.ids() != ids || list.voters() != ids {
-                return Err(format!(
-                    "{} lists other members than those that are running",
-                    pod.name
-                ));
+                let name = &pod.name;
+                return Err(format!("{name} lists other members than those that are running"));
             }
         }
         if count == 0 {
@@ -120,67 +118,55 @@ mod tests {
     #[test]
     fn the_error_names_the_unmet_requirement() {
         let list = [voter(1), voter(2), voter(3)];
-        let say = |change: fn(&mut Observation)| {
-            let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
-            change(&mut look);
-            look.check_converged(3).expect_err("not settled")
+        let error_after = |change: fn(&mut Observation)| {
+            let mut observed = observation_at(1, 10, &list, &[1, 2, 3]);
+            change(&mut observed);
+            observed.check_converged(3).expect_err("not settled")
         };
-        assert_eq!(say(|look| look.resource = None), "there is no EtcdCluster");
-        assert_eq!(
-            say(|look| {
-                look.pods.pop();
-            }),
-            "there are 2 pods"
-        );
-        assert_eq!(say(|look| look.pods[1].member = None), "demo-1 does not answer");
-        assert_eq!(say(|look| look.pods[1].ready = false), "pod demo-1 is not ready");
+        assert_eq!(error_after(|it| it.resource = None), "there is no EtcdCluster");
+        assert_eq!(error_after(|it| it.pods.truncate(2)), "there are 2 pods");
+        assert_eq!(error_after(|it| it.pods[1].member = None), "demo-1 does not answer");
+        assert_eq!(error_after(|it| it.pods[1].ready = false), "pod demo-1 is not ready");
+        assert!(error_after(|it| member(it).leader = 2).contains("do not agree on a leader"));
+        assert!(error_after(|it| member(it).cluster = 8).contains("2 different clusters"));
+        assert!(error_after(|it| member(it).learner = true).contains("is a learner"));
         assert!(
-            say(|look| second_member_mut(look).leader = 2).contains("do not agree on a leader")
-        );
-        assert!(say(|look| second_member_mut(look).cluster = 8).contains("2 different clusters"));
-        assert!(say(|look| second_member_mut(look).learner = true).contains("is a learner"));
-        assert!(
-            say(|look| member_list_mut(look).linearizable = false)
+            error_after(|it| member_list(it).linearizable = false)
                 .contains("no linearizable member list")
         );
         assert!(
-            say(|look| {
-                member_list_mut(look).members.pop();
-            })
-            .contains("lists other members")
+            error_after(|it| member_list(it).members.truncate(2)).contains("lists other members")
         );
         assert!(
-            say(|look| second_member_mut(look).version = "3.5.20".to_owned())
-                .contains("version 3.5.20")
+            error_after(|it| member(it).version = "3.5.20".to_owned()).contains("version 3.5.20")
         );
-        assert!(say(|look| resource_mut(look).ready = 2).contains("the status says 2 ready"));
-        assert!(say(|look| resource_mut(look).generation = 2).contains("earlier spec"));
+        assert!(error_after(|it| cluster(it).ready = 2).contains("the status says 2 ready"));
+        assert!(error_after(|it| cluster(it).generation = 2).contains("earlier spec"));
     }
 
-    fn second_member_mut(look: &mut Observation) -> &mut MemberStatus {
-        look.pods[1].member.as_mut().expect("answers")
+    fn member(observed: &mut Observation) -> &mut MemberStatus {
+        observed.pods[1].member.as_mut().expect("answers")
     }
 
-    fn member_list_mut(look: &mut Observation) -> &mut MemberList {
-        second_member_mut(look).list.as_mut().expect("tells")
+    fn member_list(observed: &mut Observation) -> &mut MemberList {
+        member(observed).list.as_mut().expect("a member list")
     }
 
-    fn resource_mut(look: &mut Observation) -> &mut ObservedCluster {
-        look.resource.as_mut().expect("exists")
+    fn cluster(observed: &mut Observation) -> &mut ObservedCluster {
+        observed.resource.as_mut().expect("exists")
     }
 
     #[test]
     fn the_leader_must_be_a_member() {
         let list = [voter(2), voter(3)];
-        let look = observation_at(1, 10, &list, &[2, 3]);
-        assert!(look.check_converged(2).expect_err("leader 1 is gone").contains("leader"));
+        let observed = observation_at(1, 10, &list, &[2, 3]);
+        assert!(observed.check_converged(2).expect_err("leader 1 is gone").contains("leader"));
     }
 
     #[test]
     fn quantities_are_compared_by_value() {
         assert!(is_same_quantity(Some("1Gi"), Some("1024Mi")) && is_same_quantity(None, None));
-        assert!(
-            !is_same_quantity(Some("1Gi"), Some("1000Mi")) && !is_same_quantity(None, Some("1Gi"))
-        );
+        assert!(!is_same_quantity(Some("1Gi"), Some("1000Mi")));
+        assert!(!is_same_quantity(None, Some("1Gi")));
     }
 }

@@ -10,7 +10,10 @@ use std::{
 
 use simulator::{
     kubernetes::api::Outage,
-    world::{InterceptDecision, OutgoingCall},
+    world::{
+        InterceptDecision::{self, Late, LoseAnswer},
+        OutgoingCall,
+    },
 };
 
 use super::{
@@ -22,7 +25,6 @@ use crate::{
     world::{ActiveFault, STALE_READ_SITUATION, WorldResult, reject_call, unsupported_error},
 };
 
-/// The latency that a slow API server adds to each response.
 const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
 const API_SERVER_DEFAULTS: FaultDefinition =
@@ -44,11 +46,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the API server for <duration>",
         cause: "an overloaded control plane: every response takes 2 s longer",
-        begin: |it| {
-            ready_future(intercept_requests(it, |_, _| {
-                Some(InterceptDecision::Late(SLOW_RESPONSE_DELAY))
-            }))
-        },
+        begin: |it| ready_future(intercept(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
@@ -57,7 +55,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
-            ready_future(intercept_requests(it, move |_, _| Some(InterceptDecision::Late(delay))))
+            ready_future(intercept(it, move |_, _| Some(Late(delay))))
         },
         ..API_SERVER_DEFAULTS
     },
@@ -72,7 +70,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "let the API server refuse some writes for <duration>",
         cause: "one of two API servers cannot write: every second write of the operator is rejected",
         begin: |it| {
-            ready_future(intercept_requests(it, |call, odd| {
+            ready_future(intercept(it, |call, odd| {
                 (odd && call.writes).then(|| outage_response(Outage::Storage))
             }))
         },
@@ -90,7 +88,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "let the API server see conflicts for <duration>",
         cause: "another client writes the same objects: every second write of the operator conflicts",
         begin: |it| {
-            ready_future(intercept_requests(it, |call, odd| {
+            ready_future(intercept(it, |call, odd| {
                 let message = "the object has been modified";
                 (odd && call.writes).then(|| reject_call(409, "Conflict", message))
             }))
@@ -102,7 +100,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "API Priority and Fairness under load: every second request of the operator is \
              throttled",
         begin: |it| {
-            ready_future(intercept_requests(it, |_, odd| {
+            ready_future(intercept(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
             }))
         },
@@ -113,9 +111,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "a load balancer drops connections: every second write succeeds, but its response \
              is lost",
         begin: |it| {
-            ready_future(intercept_requests(it, |call, odd| {
-                (odd && call.writes).then_some(InterceptDecision::LoseAnswer)
-            }))
+            ready_future(intercept(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
         },
         ..API_SERVER_DEFAULTS
     },
@@ -147,14 +143,14 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 ];
 
 fn outage_response(outage: Outage) -> InterceptDecision {
-    let refusal = outage.to_api_error();
-    reject_call(refusal.code, refusal.reason, &refusal.message)
+    let error = outage.to_api_error();
+    reject_call(error.code, error.reason, &error.message)
 }
 
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
 fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
-    intercept_requests(it, move |call, _| {
+    intercept(it, move |call, _| {
         let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
         (call.writes && !is_spared).then(|| outage_response(outage))
     })?;
@@ -165,31 +161,31 @@ fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
     Ok(())
 }
 
-fn intercept_requests(
+fn intercept(
     it: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {
-    let wire = Arc::clone(it.interceptor()?);
+    let interceptor = Arc::clone(it.interceptor()?);
     let trace = it.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
-    let number = wire.add_rule(rule, trace);
-    it.ends_by(move || wire.remove_rule(number));
+    let number = interceptor.add_rule(rule, trace);
+    it.ends_by(move || interceptor.remove_rule(number));
     Ok(())
 }
 
 fn silence_watches(it: &ActiveFault) -> WorldResult {
-    let wire = Arc::clone(it.interceptor()?);
-    wire.set_watches_paused(true);
-    it.ends_by(move || wire.set_watches_paused(false));
+    let interceptor = Arc::clone(it.interceptor()?);
+    interceptor.set_watches_paused(true);
+    it.ends_by(move || interceptor.set_watches_paused(false));
     Ok(())
 }
 
 async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
-    let (wire, net) = (Arc::clone(it.interceptor()?), Arc::clone(it.kubernetes()?.net()));
+    let (interceptor, net) = (Arc::clone(it.interceptor()?), Arc::clone(it.kubernetes()?.net()));
     let started = it.kubernetes()?.start_stale_api_server().await;
     let (host, server) = started.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let over = Arc::new(AtomicBool::new(false));
     let (world, lasts, is_over) = (Arc::clone(&it.world), it.lasts, Arc::clone(&over));
-    let reads = Arc::clone(&wire);
+    let reads = Arc::clone(&interceptor);
     tokio::spawn(async move {
         tokio::time::sleep(lasts / 2).await;
         if !is_over.load(Relaxed) {
@@ -200,7 +196,7 @@ async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
     });
     it.ends_by(move || {
         over.store(true, Relaxed);
-        wire.redirect_reads(None);
+        interceptor.redirect_reads(None);
         kill_and_remove_host(&net, host);
     });
     Ok(())

@@ -10,11 +10,9 @@ const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 /// A check that could neither confirm nor refute its rule. It is not a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndecidedCheck {
-    /// The rule that was being checked.
     pub invariant: &'static str,
     /// The end of the part of the history that the check covers.
     pub at: Duration,
-    /// The reason why the check reached no decision.
     pub why: String,
 }
 
@@ -27,9 +25,7 @@ impl fmt::Display for UndecidedCheck {
 /// The results of the checks. A history passes only if both lists are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckResults {
-    /// Rules that are broken.
     pub violations: Vec<Violation>,
-    /// Checks without a decision.
     pub undecided: Vec<UndecidedCheck>,
 }
 

@@ -19,7 +19,6 @@ use crate::{
 
 const RULE_NAME: &str = "every acknowledged write is readable";
 
-/// The result of reading all acknowledged writes back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadBackReport {
     /// The number of writes that were found at their revision.
@@ -55,25 +54,23 @@ const CURRENT_REVISION: i64 = 0;
 /// When a write can neither be read nor shown to be lost.
 pub async fn read_back(
     history: &History,
-    door: &dyn Connector,
+    connector: &dyn Connector,
 ) -> Result<ReadBackReport, ReadBackError> {
     let mut connection = Connection::new(u32::MAX);
     let mut result = ReadBackReport::default();
     let mut current: BTreeMap<&str, RevisionRead> = BTreeMap::new();
     let all: Vec<(&RecordedPut, i64)> = history.acknowledged().collect();
     for writes in all.chunks(READ_BATCH_SIZE) {
-        if is_batch_present(&mut connection, door, writes).await {
+        if is_batch_present(&mut connection, connector, writes).await {
             result.found += writes.len() as u64;
             continue;
         }
         for &(put, revision) in writes {
-            let then = read_at_revision(&mut connection, door, put, revision).await?;
+            let then = read_at(&mut connection, connector, put, revision).await?;
             let is_compacted = matches!(then, RevisionRead::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
-                current.insert(
-                    &put.key,
-                    read_at_revision(&mut connection, door, put, CURRENT_REVISION).await?,
-                );
+                let now = read_at(&mut connection, connector, put, CURRENT_REVISION).await?;
+                current.insert(&put.key, now);
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
             match answer.key_value() {
@@ -83,11 +80,7 @@ pub async fn read_back(
                 Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
                     result.found += 1;
                 }
-                other => result.lost.push(lost_write_violation(
-                    put,
-                    revision,
-                    other.map(KeyValue::value),
-                )),
+                other => result.lost.push(lost_write(put, revision, other)),
             }
         }
     }
@@ -102,16 +95,16 @@ fn is_same_or_later(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
 /// Whether all the writes are found, using a single transaction. On `false`, the caller reads them one by one.
 async fn is_batch_present(
     connection: &mut Connection,
-    door: &dyn Connector,
+    connector: &dyn Connector,
     writes: &[(&RecordedPut, i64)],
 ) -> bool {
     let reads = writes.iter().map(|(put, revision)| {
         TxnOp::get(put.key.clone(), Some(GetOptions::new().with_revision(*revision)))
     });
     let reads = Txn::new().and_then(reads.collect::<Vec<_>>());
-    let asked = async |client: &mut etcd_client::Client| client.txn(reads).await;
-    let answers =
-        connection.send_request(door, asked).await.map(|it| it.op_responses()).unwrap_or_default();
+    let request = async |client: &mut etcd_client::Client| client.txn(reads).await;
+    let response = connection.send_request(connector, request).await;
+    let answers = response.map(|it| it.op_responses()).unwrap_or_default();
     let values = answers.iter().map(|answer| match answer {
         TxnOpResponse::Get(found) => found.kvs().first().map(|it| it.value()),
         _ => None,
@@ -119,7 +112,8 @@ async fn is_batch_present(
     values.eq(writes.iter().map(|(put, _)| Some(put.value.as_bytes())))
 }
 
-fn lost_write_violation(put: &RecordedPut, revision: i64, value: Option<&[u8]>) -> Violation {
+fn lost_write(put: &RecordedPut, revision: i64, found: Option<&KeyValue>) -> Violation {
+    let value = found.map(KeyValue::value);
     let instead =
         value.map_or("nothing".to_owned(), |value| format!("`{}`", String::from_utf8_lossy(value)));
     let evidence = format!(
@@ -144,9 +138,9 @@ impl RevisionRead {
     }
 }
 
-async fn read_at_revision(
+async fn read_at(
     connection: &mut Connection,
-    door: &dyn Connector,
+    connector: &dyn Connector,
     put: &RecordedPut,
     revision: i64,
 ) -> Result<RevisionRead, ReadBackError> {
@@ -154,8 +148,8 @@ async fn read_at_revision(
     loop {
         let options = GetOptions::new().with_revision(revision);
         let key = put.key.clone();
-        let asked = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
-        match connection.send_request(door, asked).await {
+        let request = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
+        match connection.send_request(connector, request).await {
             Ok(response) => return Ok(RevisionRead::Value(response.kvs().first().cloned())),
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
                 return Ok(RevisionRead::Compacted);
@@ -165,11 +159,8 @@ async fn read_at_revision(
                 return Ok(RevisionRead::Value(None));
             }
             Err(error) if began.elapsed() >= READ_RETRY_TIMEOUT => {
-                return Err(ReadBackError {
-                    key: put.key.clone(),
-                    revision,
-                    why: error.to_string(),
-                });
+                let (key, why) = (put.key.clone(), error.to_string());
+                return Err(ReadBackError { key, revision, why });
             }
             Err(_) => {}
         }

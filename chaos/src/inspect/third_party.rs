@@ -20,25 +20,19 @@ pub(super) fn parse_with_adapter(
         |it: &Expression| it.eval_int(&object).and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let text = |it: &Option<Expression>| it.as_ref()?.eval_string(&object);
     let kind = "Available".to_owned();
-    let said = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
+    let reported = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
     if let Some(holds) = read.available.as_ref().and_then(|it| it.eval_bool(&object)) {
-        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..said });
+        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..reported });
     }
+    let version = read.version.eval_string(&object).unwrap_or_default();
+    let generation = read.generation.as_ref();
     ObservedCluster {
         wanted: count(&read.wanted),
         ready: count(&read.ready),
-        version: read
-            .version
-            .eval_string(&object)
-            .unwrap_or_default()
-            .trim_start_matches('v')
-            .to_owned(),
+        version: version.trim_start_matches('v').to_owned(),
         memory_limit: text(&read.memory),
         volume_size: text(&read.volume),
-        observed_generation: read
-            .generation
-            .as_ref()
-            .map_or(Some(usual.generation), |it| it.eval_int(&object)),
+        observed_generation: generation.map_or(Some(usual.generation), |it| it.eval_int(&object)),
         drilled: None,
         awaits_approval: false,
         ..usual

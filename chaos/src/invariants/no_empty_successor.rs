@@ -6,12 +6,11 @@
 //! Source: `kubectl apply --force` and GitOps tools react to a rejected update in that way, and clients then silently
 //! lose their writes.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use super::Invariant;
 use crate::{Observation, observation::MemberStatus};
 
-/// Checks that a recreated EtcdCluster does not lose its predecessor's data unless the user requested it.
 #[derive(Default)]
 pub struct NoEmptySuccessor {
     earlier: Option<ServingCluster>,
@@ -37,15 +36,17 @@ impl Invariant for NoEmptySuccessor {
         "tools that delete and recreate an object when the API server rejects an update"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        let resource = look.resource.as_ref()?;
-        let newest = look.members().max_by_key(|member| member.revision)?;
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        let resource = observed.resource.as_ref()?;
+        let newest = observed.members().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
-            let now = ServingCluster::from_observation(look, &resource.uid, newest);
+            let (cluster, revision) = (newest.cluster, newest.revision);
+            let now =
+                ServingCluster { uid: resource.uid.clone(), since: observed.at, cluster, revision };
             let before = self.earlier.replace(now)?;
-            let asked = look.deleted.is_some_and(|at| at >= before.since)
-                || annotations_mention_uid(&resource.annotations, &before.uid);
-            return (!asked && before.is_data_lost_in(newest)).then(|| {
+            let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
+                || resource.annotations.values().any(|value| value.contains(&before.uid));
+            return (!is_requested && before.is_data_lost_in(newest)).then(|| {
                 format!(
                     "EtcdCluster {} serves revision {} in place of {}, which had revision {}, \
                      although the user did not request an empty cluster",
@@ -60,22 +61,9 @@ impl Invariant for NoEmptySuccessor {
 }
 
 impl ServingCluster {
-    fn from_observation(look: &Observation, uid: &str, newest: &MemberStatus) -> Self {
-        Self {
-            uid: uid.to_owned(),
-            since: look.at,
-            cluster: newest.cluster,
-            revision: newest.revision,
-        }
-    }
-
     fn is_data_lost_in(&self, newest: &MemberStatus) -> bool {
         self.cluster != newest.cluster && self.revision > newest.revision
     }
-}
-
-fn annotations_mention_uid(annotations: &BTreeMap<String, String>, uid: &str) -> bool {
-    annotations.values().any(|value| value.contains(uid))
 }
 
 #[cfg(test)]
@@ -85,21 +73,21 @@ mod tests {
 
     /// Returns an observation of a cluster with this UID and revision.
     fn serving_observation(at: u64, uid: &str, revision: i64) -> Observation {
-        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
-        look.resource.as_mut().expect("there").uid = uid.to_owned();
-        let member = look.pods[0].member.as_mut().expect("answers");
+        let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
+        observed.resource.as_mut().expect("there").uid = uid.to_owned();
+        let member = observed.pods[0].member.as_mut().expect("answers");
         member.cluster = uid.len() as u64;
         member.revision = revision;
-        look
+        observed
     }
 
     fn violation_for_successor(successor: Observation) -> Option<String> {
         let mut rule = NoEmptySuccessor::default();
         assert_eq!(rule.judge(&serving_observation(1, "a", 2)), None);
         assert_eq!(rule.judge(&serving_observation(5, "a", 90)), None);
-        let judged = rule.judge(&successor);
+        let evidence = rule.judge(&successor);
         assert_eq!(rule.judge(&successor), None, "it is reported once");
-        judged
+        evidence
     }
 
     #[test]
@@ -114,11 +102,10 @@ mod tests {
         let mut deleted = serving_observation(9, "bb", 1);
         deleted.deleted = Some(Duration::from_secs(7));
         assert_eq!(violation_for_successor(deleted), None);
-        let mut told = serving_observation(9, "bb", 1);
-        let resource = told.resource.as_mut().expect("there");
-        let word = ("etcd.etcd.io/replaces".to_owned(), "a".to_owned());
-        resource.annotations.extend([word]);
-        assert_eq!(violation_for_successor(told), None);
+        let mut approved = serving_observation(9, "bb", 1);
+        let resource = approved.resource.as_mut().expect("there");
+        resource.annotations.insert("etcd.etcd.io/replaces".to_owned(), "a".to_owned());
+        assert_eq!(violation_for_successor(approved), None);
     }
 
     #[test]

@@ -9,7 +9,6 @@
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
 
-/// Checks that the operator does not write to or delete objects that belong to no EtcdCluster.
 pub struct UnownedObjectsUntouched;
 
 impl Invariant for UnownedObjectsUntouched {
@@ -21,16 +20,13 @@ impl Invariant for UnownedObjectsUntouched {
         "Kubernetes documentation, Owners and Dependents"
     }
 
-    fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.destructive_calls.iter().find_map(|deed| match &deed.act {
+    fn judge(&mut self, observed: &Observation) -> Option<String> {
+        observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::TouchesStranger(object) => Some(format!(
                 "{} was carried out on {object}, which belongs to no EtcdCluster",
-                deed.call
+                record.call
             )),
-            CallEffect::RemovesMember(_)
-            | CallEffect::DropsVolumes(_)
-            | CallEffect::BeginsAnew
-            | CallEffect::Disturbs(_) => None,
+            _ => None,
         })
     }
 }

@@ -1,23 +1,19 @@
 //! Planted bugs in the log archiver. They corrupt the archived log as it is written, but keep every file readable and
 //! the file names contiguous.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 use object_store::{Error, PutOptions, PutPayload, PutResult, Result, path::Path};
+use parking_lot::Mutex;
 use serde_json::Value;
 use simulator::world::Interceptor;
 
 use super::store::{BackingStore, StoreHook, with_store_hook};
 
-/// File name suffix of an archived log file.
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 const REVISION_DIGITS: usize = 19;
 
-/// An edit to the JSON lines of a log file.
 type LineEdit = fn(&mut Vec<Value>);
 
 /// Drops the first log file and renames the next one to hide the gap.
@@ -104,7 +100,7 @@ impl DropFirstLogFile {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();
         let last = rest.get(1..=REVISION_DIGITS).unwrap_or_default();
-        let mut skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut skipped = self.skipped.lock();
         if last < first {
             // The file contains no revisions.
             return Some(location.clone());
@@ -115,8 +111,8 @@ impl DropFirstLogFile {
                 None
             }
             Some((_, true)) => Some(location.clone()),
-            Some((earlier, told)) => {
-                *told = true;
+            Some((earlier, is_covered)) => {
+                *is_covered = true;
                 Some(Path::from(location.as_ref().replacen(name, &format!("{earlier}{rest}"), 1)))
             }
         }

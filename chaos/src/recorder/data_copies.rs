@@ -21,7 +21,6 @@ use crate::{
     world::NAMESPACE,
 };
 
-/// The Kubernetes objects of one cluster.
 pub(super) struct ClusterObjects {
     pub(super) cluster: Arc<Value>,
     /// The desired member count.
@@ -34,9 +33,7 @@ pub(super) struct ClusterObjects {
 
 /// Whether `name` is that of a member's pod or PVC, such as `demo-1` or `data-demo-1`.
 fn is_member_object(name: &str, cluster: &str) -> bool {
-    let Some((rest, ordinal)) = name.rsplit_once('-') else {
-        return false;
-    };
+    let Some((rest, ordinal)) = name.rsplit_once('-') else { return false };
     let of_cluster = rest.strip_suffix(cluster);
     ordinal.parse::<u32>().is_ok()
         && of_cluster.is_some_and(|it| it.is_empty() || it.ends_with('-'))
@@ -50,7 +47,6 @@ pub(super) fn is_terminating(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
-/// Lists the EtcdClusters in a namespace.
 pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>> {
     let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster");
     kind.map_or_else(Vec::new, |kind| api.list(&kind, Some(namespace)))
@@ -72,9 +68,8 @@ impl ClusterObjects {
     }
 
     pub(super) fn for_cluster(api: &ApiServer, namespace: &str, cluster: Arc<Value>) -> Self {
-        let its = |objects: Vec<Arc<Value>>, name: fn(&Value) -> &str| {
-            let mut objects = objects;
-            objects.retain(|it| is_member_object(name(it), self::object_name(&cluster)));
+        let its = |mut objects: Vec<Arc<Value>>, name: fn(&Value) -> &str| {
+            objects.retain(|it| is_member_object(name(it), object_name(&cluster)));
             objects
         };
         Self {
@@ -95,20 +90,14 @@ impl ClusterObjects {
         let cluster = api.list(&kind, Some(namespace)).pop()?;
         let mut pods = api.list(&PODS, Some(namespace));
         pods.retain(|pod| adapter.pods.selects_pod(pod, object_name(&cluster)));
+        let sizes = adapter.read.target.iter().chain([&adapter.read.wanted]);
         Some(Self {
             pods,
             claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
             volumes: api.list(&PERSISTENT_VOLUMES, None),
             nodes: api.list(&NODES, None),
-            wanted: adapter
-                .read
-                .target
-                .iter()
-                .chain([&adapter.read.wanted])
-                .filter_map(|it| it.eval_int(&cluster))
-                .min()
-                // Only this project's operator promises to keep all copies at size 0; others must keep one.
-                .map(|size| size.max(1)),
+            // Only this project's operator promises to keep all copies at size 0; others must keep one.
+            wanted: sizes.filter_map(|it| it.eval_int(&cluster)).min().map(|size| size.max(1)),
             cluster,
         })
     }
@@ -128,23 +117,23 @@ impl ClusterObjects {
     /// Returns the current voters, learners and copies of the data.
     pub(super) fn data_holders(&self, pods: &SimRuntime) -> DataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
-        let glances = self.pods.iter().filter_map(|pod| {
+        let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
             Some((is_terminating(pod), pods.member_status(uid)?.1))
         });
-        let glances: Vec<(bool, StatusSnapshot)> = glances.collect();
+        let statuses: Vec<(bool, StatusSnapshot)> = statuses.collect();
         // Ignore terminating members of a cluster that was replaced: their membership is obsolete.
-        let stay = glances.iter().filter(|(is_going, _)| !is_going);
+        let stay = statuses.iter().filter(|(terminating, _)| !terminating);
         let cluster = stay.max_by_key(|(_, it)| it.applied).map(|(_, it)| it.cluster);
-        let of_it = glances.into_iter().map(|(_, it)| it);
+        let of_it = statuses.into_iter().map(|(_, it)| it);
         let of_it = of_it.filter(|it| cluster.is_none_or(|cluster| it.cluster == cluster));
         let of_it: Vec<StatusSnapshot> = of_it.collect();
-        let (astray, sound): (Vec<_>, Vec<_>) =
+        let (diverged, sound): (Vec<_>, Vec<_>) =
             of_it.iter().partition(|it| has_diverged(it, &of_it));
         let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
         let mut volumes = self.inspect_volumes(pods);
         for volume in &mut volumes {
-            volume.data.retain(|data| astray.iter().all(|it| it.id != data.member));
+            volume.data.retain(|data| diverged.iter().all(|it| it.id != data.member));
         }
         let ids = |learners: bool| {
             let members = members.into_iter().flatten();
@@ -170,11 +159,11 @@ impl ClusterObjects {
             .filter_map(|volume| Some((&**volume, as_known(pods.disk(object_name(volume))?))))
             .collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
-            let others = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
-            let with = others.filter(|(_, disk)| disk.contains_entry(&contents.committed));
+            let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
+            let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
             with.map(|(volume, _)| self.volume_label(volume).to_owned()).collect()
         };
-        let look = |(volume, disk): &(&Value, Disk)| {
+        let inspect = |(volume, disk): &(&Value, Disk)| {
             let claim = self.volume_label(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
@@ -192,7 +181,7 @@ impl ClusterObjects {
                 data: data.collect(),
             }
         };
-        disks.iter().map(look).collect()
+        disks.iter().map(inspect).collect()
     }
 
     /// The name by which the invariants know a volume: that of its PVC, or its own name once another PVC has
@@ -212,8 +201,7 @@ impl ClusterObjects {
     /// down. A terminating PVC lasts as long as its pod.
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
-        let mut claims = self.claims.iter();
-        let claim = claims.find(|it| it["metadata"]["uid"] == *uid);
+        let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
         let lasts = claim.is_some_and(|claim| {
             !is_terminating(claim) || self.is_claim_in_use(object_name(claim))
         });
@@ -246,7 +234,6 @@ fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     })
 }
 
-/// Returns the names of the PVCs that a pod uses.
 pub(super) fn pod_claim_names(pod: &Value) -> impl Iterator<Item = &str> {
     let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str())
@@ -279,7 +266,7 @@ pub(super) fn objects_for_member(
         let all = clusters.map(|cluster| ClusterObjects::for_cluster(api, namespace, cluster));
         all.collect::<Vec<_>>()
     });
-    let knows = |glance: &StatusSnapshot| glance.members.iter().any(|(id, ..)| *id == member);
+    let knows = |status: &StatusSnapshot| status.members.iter().any(|(id, ..)| *id == member);
     all.into_iter().find(|objects| {
         let uids = objects.pods.iter().filter_map(|pod| pod["metadata"]["uid"].as_str());
         uids.filter_map(|uid| pods.member_status(uid)).any(|(_, it)| knows(&it))
@@ -334,7 +321,7 @@ mod tests {
 
     #[test]
     fn distinguishes_lagging_from_diverged_members() {
-        let glance = |id, applied, knows: &[u64]| StatusSnapshot {
+        let status = |id, applied, knows: &[u64]| StatusSnapshot {
             cluster: 7,
             id,
             leader: 2,
@@ -346,13 +333,13 @@ mod tests {
             version: String::new(),
             members: knows.iter().map(|id| (*id, String::new(), false)).collect(),
         };
-        let astray = |applied| {
+        let diverged = |applied| {
             let all =
-                [glance(1, applied, &[1, 3]), glance(2, 9, &[1, 2, 3]), glance(3, 9, &[1, 2, 3])];
+                [status(1, applied, &[1, 3]), status(2, 9, &[1, 2, 3]), status(3, 9, &[1, 2, 3])];
             all.each_ref().map(|it| has_diverged(it, &all))
         };
-        assert_eq!(astray(9), [true, false, false]);
-        assert_eq!(astray(8), [false; 3], "it may not have applied the addition yet");
-        assert_eq!(astray(10), [false; 3], "it may have applied a removal");
+        assert_eq!(diverged(9), [true, false, false]);
+        assert_eq!(diverged(8), [false; 3], "it may not have applied the addition yet");
+        assert_eq!(diverged(10), [false; 3], "it may have applied a removal");
     }
 }

@@ -31,7 +31,7 @@ use crate::{
 
 /// An interceptor that wraps another one and records the operator's destructive calls.
 pub struct CallRecorder {
-    wire: Arc<dyn Interceptor>,
+    inner: Arc<dyn Interceptor>,
     world: World,
     /// The pod runtime, if pods are simulated in this process.
     pods: Option<SimRuntime>,
@@ -47,10 +47,9 @@ struct RecorderState {
 }
 
 impl CallRecorder {
-    /// Creates a recorder for the calls that pass through `wire`.
     #[must_use]
-    pub fn new(wire: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
-        Self { wire, world, pods, adapter: None, state: Mutex::default() }
+    pub fn new(inner: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
+        Self { inner, world, pods, adapter: None, state: Mutex::default() }
     }
 
     /// Sets the adapter of the third-party operator whose calls are recorded.
@@ -59,7 +58,7 @@ impl CallRecorder {
         Self { adapter, ..self }
     }
 
-    fn cluster_objects_for(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
+    fn objects_for(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
         self.world.with_api(|api| match &self.adapter {
             Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
             None => ClusterObjects::for_object(api, namespace, object),
@@ -76,30 +75,24 @@ impl CallRecorder {
         if call.name.starts_with("DELETE ") && is_dry_run(sent) {
             return;
         }
-        let Some(deed) =
-            self.detect_destructive_call(call, sent).or_else(|| self.detect_forbidden_change(call))
-        else {
-            return;
-        };
-        self.state.lock().pending.push((call.path.clone(), deed));
+        let detected = self.detect_data_risk(call, sent);
+        if let Some(record) = detected.or_else(|| self.detect_forbidden_change(call)) {
+            self.state.lock().pending.push((call.path.clone(), record));
+        }
     }
 
-    fn detect_destructive_call(
-        &self,
-        call: &OutgoingCall,
-        sent: &Bytes,
-    ) -> Option<DestructiveCall> {
+    fn detect_data_risk(&self, call: &OutgoingCall, sent: &Bytes) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
-        let swept = self.world.with_api(|api| call_target::deleted_collection(api, call));
-        let aims = CallTarget::all_from_call(call, &swept);
-        if let Some(deed) = aims.iter().find_map(|aim| self.detect_unowned_write(call, *aim)) {
-            return Some(deed);
+        let selected = self.world.with_api(|api| call_target::deleted_collection(api, call));
+        let targets = CallTarget::all_from_call(call, &selected);
+        if let Some(record) = targets.iter().find_map(|it| self.detect_unowned_write(call, *it)) {
+            return Some(record);
         }
         let (what, act, objects) = match call.to {
             CallDestination::Etcd if call.name == "MemberRemove" => {
                 let member = removed_member_id(sent)?;
                 let objects = match self.adapter {
-                    Some(_) => self.cluster_objects_for(NAMESPACE, "")?,
+                    Some(_) => self.objects_for(NAMESPACE, "")?,
                     None => data_copies::objects_for_member(&self.world, pods, NAMESPACE, member)?,
                 };
                 (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
@@ -108,69 +101,54 @@ impl CallRecorder {
             CallDestination::Kubernetes if forces_new_cluster(call, sent) => {
                 let (namespace, name) = CallTarget::from_call(call)
                     .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
-                (
-                    name.to_owned(),
-                    CallEffect::BeginsAnew,
-                    self.cluster_objects_for(namespace, name)?,
-                )
+                (name.to_owned(), CallEffect::BeginsAnew, self.objects_for(namespace, name)?)
             }
             CallDestination::Kubernetes => {
-                let (claims, objects) = self.volumes_deleted_by(&call.name, &aims, sent)?;
-                let names: Vec<&str> = aims.iter().map(|aim| aim.name).collect();
+                let (claims, objects) = self.volumes_deleted_by(&call.name, &targets, sent)?;
+                let names: Vec<&str> = targets.iter().map(|target| target.name).collect();
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
         };
-        Some(DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call: format!("{} {what}", call.name),
-            act,
-            before: objects.data_holders(pods),
-        })
+        Some(self.sent_now(format!("{} {what}", call.name), act, objects.data_holders(pods)))
+    }
+
+    fn sent_now(&self, call: String, act: CallEffect, before: DataPlacement) -> DestructiveCall {
+        DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
     }
 
     /// Detects a non-destructive write that violates a pause or a maintenance window.
     fn detect_forbidden_change(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api(|api| restrictions::violated_restriction(api, call))?;
-        let aim = CallTarget::from_call(call).map_or("", |aim| aim.name);
-        Some(DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call: format!("{} {aim}", call.name).trim_end().to_owned(),
-            act,
-            before: DataPlacement::default(),
-        })
+        let name = CallTarget::from_call(call).map_or("", |it| it.name);
+        let label = format!("{} {name}", call.name).trim_end().to_owned();
+        Some(self.sent_now(label, act, DataPlacement::default()))
     }
 
-    /// Detects a write to an object that no cluster owns.
     fn detect_unowned_write(
         &self,
         call: &OutgoingCall,
-        aim: CallTarget<'_>,
+        target: CallTarget<'_>,
     ) -> Option<DestructiveCall> {
-        let stranger = self.world.with_api(|api| unowned::unowned_object(api, aim))?;
-        if self.adapter.is_some() && !unowned::is_managed_by_user(&stranger) {
+        let object = self.world.with_api(|api| unowned::unowned_object(api, target))?;
+        if self.adapter.is_some() && !unowned::is_managed_by_user(&object) {
             return None;
         }
-        let kind = stranger["kind"].as_str().unwrap_or(aim.plural);
-        Some(DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call: call.name.clone(),
-            act: CallEffect::TouchesStranger(format!("{kind} {}", aim.name)),
-            before: DataPlacement::default(),
-        })
+        let kind = object["kind"].as_str().unwrap_or(target.plural);
+        let act = CallEffect::TouchesStranger(format!("{kind} {}", target.name));
+        Some(self.sent_now(call.name.clone(), act, DataPlacement::default()))
     }
 
     /// Returns the PVCs whose volumes the call would delete, if any, and their cluster's objects.
     fn volumes_deleted_by(
         &self,
         call: &str,
-        aims: &[CallTarget<'_>],
+        targets: &[CallTarget<'_>],
         sent: &Bytes,
     ) -> Option<(BTreeSet<String>, ClusterObjects)> {
-        let aim = aims.first()?;
-        let around =
-            || aims.iter().find_map(|aim| self.cluster_objects_for(aim.namespace, aim.name));
-        let is_meant = |object: &Value| aims.iter().any(|aim| aim.name == object_name(object));
+        let target = targets.first()?;
+        let around = || targets.iter().find_map(|it| self.objects_for(it.namespace, it.name));
+        let is_meant = |object: &Value| targets.iter().any(|it| it.name == object_name(object));
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
@@ -186,16 +164,17 @@ impl CallRecorder {
             | "PATCH statefulsets/scale"
             | "PUT statefulsets"
             | "PUT statefulsets/scale" => {
-                let wanted: Value = serde_json::from_slice(sent).ok()?;
-                let replicas = requested_replicas(&wanted)?;
-                let set =
-                    self.world.with_api(|api| api.get(&STATEFUL_SETS, aim.namespace, aim.name))?;
+                let body: Value = serde_json::from_slice(sent).ok()?;
+                let replicas = requested_replicas(&body)?;
+                let set = self
+                    .world
+                    .with_api(|api| api.get(&STATEFUL_SETS, target.namespace, target.name))?;
                 if replicas >= set["spec"]["replicas"].as_u64()? {
                     return None;
                 }
                 let objects = around()?;
                 let policy = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
-                let policy = wanted.pointer(policy).or_else(|| set.pointer(policy));
+                let policy = body.pointer(policy).or_else(|| set.pointer(policy));
                 let all = policy.is_some_and(|policy| policy == "Delete");
                 let goes = |pod: &Value| pod_ordinal(pod).is_some_and(|it| it >= replicas);
                 (objects.claims_lost_with_pods(goes, all), objects)
@@ -205,7 +184,7 @@ impl CallRecorder {
                 let objects = around()?;
                 let owners: Vec<_> = self
                     .world
-                    .with_api(|api| aims.iter().filter_map(|it| it.get_object(api)).collect());
+                    .with_api(|api| targets.iter().filter_map(|it| it.get_object(api)).collect());
                 let is_owned =
                     |claim: &Value| owners.iter().any(|owner| is_deleted_with(claim, owner));
                 let owned = objects.claims.iter().filter(|it| is_owned(it));
@@ -223,16 +202,14 @@ impl ClusterObjects {
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
-        let going = self.claims.iter().filter(|it| all || is_terminating(it));
-        self.claims_losing_data(going.map(|it| object_name(it)).filter(|it| claims.contains(it)))
+        let lost = self.claims.iter().filter(|it| all || is_terminating(it));
+        self.claims_losing_data(lost.map(|it| object_name(it)).filter(|it| claims.contains(it)))
     }
 }
 
 /// Reads `spec.replicas` from an object, a merge patch or a JSON patch.
 fn requested_replicas(sent: &Value) -> Option<u64> {
-    let Some(operations) = sent.as_array() else {
-        return sent["spec"]["replicas"].as_u64();
-    };
+    let Some(operations) = sent.as_array() else { return sent["spec"]["replicas"].as_u64() };
     let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
     writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }
@@ -292,15 +269,15 @@ fn is_rejected(call: &OutgoingCall, answer: &Bytes) -> bool {
 
 impl Interceptor for CallRecorder {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
-        self.wire.rule(call)
+        self.inner.rule(call)
     }
 
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
-        self.wire.detour(call)
+        self.inner.detour(call)
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        let other = self.wire.request(call, body);
+        let other = self.inner.request(call, body);
         self.record_request(call, other.as_ref().unwrap_or(body));
         other
     }
@@ -310,25 +287,25 @@ impl Interceptor for CallRecorder {
         // A call to an unreachable host stays pending forever, so match the response to the latest call.
         let pending = state.pending.iter().rposition(|(path, _)| *path == call.path);
         if let Some(pending) = pending.filter(|_| call.writes) {
-            let (_, deed) = state.pending.remove(pending);
+            let (_, record) = state.pending.remove(pending);
             if !is_rejected(call, body) {
-                state.done.push(deed);
+                state.done.push(record);
             }
         }
         drop(state);
-        self.wire.answer(call, body)
+        self.inner.answer(call, body)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
-        self.wire.retell(call)
+        self.inner.retell(call)
     }
 
     fn asks_again(&self) -> Option<bool> {
-        self.wire.asks_again()
+        self.inner.asks_again()
     }
 
     fn silence(&self) -> Option<watch::Receiver<bool>> {
-        self.wire.silence()
+        self.inner.silence()
     }
 }
 

@@ -16,7 +16,6 @@ use crate::targeting::{FaultVictim, OperatorCall};
 pub struct ActiveFault {
     pub world: Arc<dyn World>,
     pub namespace: String,
-    /// The name of the targeted cluster.
     pub cluster: String,
     /// The targeted member. Empty if the fault targets no member.
     pub victim: FaultVictim,
@@ -25,7 +24,6 @@ pub struct ActiveFault {
     pub delay: Duration,
     /// The operator call that triggers the fault, as `(nth, kind)`.
     pub call: (u32, OperatorCall),
-    /// The seed for the fault's random choices.
     pub seed: Seed,
     ends: Mutex<Vec<UndoStep>>,
 }
@@ -70,7 +68,6 @@ impl ActiveFault {
         self.ends.lock().push(Arc::new(move || Box::pin(end())));
     }
 
-    /// Whether any undo step is registered.
     pub(crate) fn has_undo_steps(&self) -> bool {
         !self.ends.lock().is_empty()
     }
@@ -94,7 +91,6 @@ impl ActiveFault {
         self.world.pods().ok_or_else(|| unsupported_error(""))
     }
 
-    /// Returns the interceptor for the operator's calls.
     pub fn interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         self.world.wire()
     }

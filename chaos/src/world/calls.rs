@@ -22,25 +22,19 @@ impl From<&CallCounter> for CallCounts {
 }
 
 impl CallCounts {
-    /// Returns the total number of write calls.
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.writes_by_kind().values().sum()
     }
 
-    /// Returns the counts of the write calls, by kind.
     #[must_use]
     pub fn writes_by_kind(&self) -> BTreeMap<String, u64> {
-        let kubernetes = self
-            .kubernetes
-            .iter()
-            .filter(|(call, _)| !call.starts_with("GET ") && !call.starts_with("WATCH "));
+        let is_read = |call: &str| call.starts_with("GET ") || call.starts_with("WATCH ");
+        let kubernetes = self.kubernetes.iter().filter(|(call, _)| !is_read(call));
         let etcd = self.etcd.iter().filter(|(call, _)| !ETCD_READ_METHODS.contains(&call.as_str()));
-        let changes = kubernetes.chain(etcd);
-        changes.map(|(call, count)| (call.clone(), *count)).collect()
+        kubernetes.chain(etcd).map(|(call, count)| (call.clone(), *count)).collect()
     }
 
-    /// Returns the calls made since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         Self {

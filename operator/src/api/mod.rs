@@ -64,7 +64,7 @@ pub(crate) use encryption::{
     ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, has_secret_key, parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
-pub(crate) use flags::{extra_wal_bytes, render_flags as flag_lines};
+pub(crate) use flags::{extra_wal_bytes, render_flags};
 pub(crate) use maintenance::WindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
 pub use network_policy::NetworkPolicyOptions;
@@ -85,7 +85,7 @@ pub(crate) use workload_identity::google_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 28;
+pub(crate) const CRD_REVISION: u32 = 29;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]
@@ -131,6 +131,6 @@ fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
-fn is_false(holds: &bool) -> bool {
-    !holds
+fn is_false(value: &bool) -> bool {
+    !value
 }

@@ -17,7 +17,6 @@ use crate::{
 
 const MAX_PUBLISH_ATTEMPTS: usize = 5;
 
-/// Logs a completed action and publishes an event for it.
 pub(super) async fn report_action(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
@@ -26,13 +25,8 @@ pub(super) async fn report_action(
 ) {
     let identity = &desired.identity;
     let member = action.ordinal().map(|ordinal| identity.member(ordinal));
-    info!(
-        namespace = identity.namespace,
-        cluster = identity.name,
-        member,
-        %action,
-        "changed the cluster"
-    );
+    let namespace = &identity.namespace;
+    info!(namespace, cluster = identity.name, member, %action, "changed the cluster");
     let pod = member.map(|member| pod_reference(identity, &member));
     let (reason, note) = (action.reason(), action.to_string());
     publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
@@ -114,7 +108,7 @@ fn removed_field_message(field: &str) -> String {
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "spec.podTemplate of the EtcdCluster has no such top-level field".to_owned()
+        "set it in spec.podTemplate.spec of the EtcdCluster, if it is allowed there".to_owned()
     };
     format!(
         "removed {field} from the StatefulSet's pod template, which the operator generates from \
@@ -148,7 +142,6 @@ fn truncate_note(mut note: String) -> String {
     note
 }
 
-/// Publishes an event about a cluster, optionally with a related object.
 async fn publish_event(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
@@ -182,12 +175,10 @@ mod tests {
 
     #[test]
     fn removed_field_message_names_the_spec_field() {
-        let words = removed_field_message("nodeSelector.disk");
-        assert!(words.contains("set it in spec.podTemplate.nodeSelector"));
-        let words = removed_field_message("hostAliases");
-        assert!(
-            words.contains("removed hostAliases") && words.contains("has no such top-level field")
-        );
+        let note = removed_field_message("nodeSelector.disk");
+        assert!(note.contains("set it in spec.podTemplate.nodeSelector"));
+        let note = removed_field_message("hostAliases");
+        assert!(note.contains("removed hostAliases") && note.contains("in spec.podTemplate.spec "));
     }
 
     #[test]

@@ -8,7 +8,6 @@ use crate::{
 /// An error that ends a cluster reconcile early.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileFailed {
-    /// Applying or deleting a Kubernetes object failed.
     #[error(transparent)]
     Write(#[from] WriteFailed),
     /// The spec is invalid. The status reports the reason.
@@ -31,16 +30,13 @@ pub enum ReconcileFailed {
     /// A backup request failed. Only earlier builds returned this; the status reports such failures.
     #[error("failed to reconcile the cluster's backups")]
     Backup(#[source] kube::Error),
-    /// Reading or writing a certificate object failed.
     #[error("failed to reconcile the cluster's certificates")]
     Certificates(#[source] kube::Error),
-    /// Reading an EtcdUser or writing its status failed.
     #[error("failed to reconcile the cluster's users")]
     User(#[source] kube::Error),
     /// The named object was changed concurrently, by another operator or by garbage collection.
     #[error("failed to write {0}: it was modified concurrently")]
     ChangedMeanwhile(String),
-    /// Writing the cluster's status failed.
     #[error("failed to write the status")]
     Status(#[source] kube::Error),
 }
@@ -62,7 +58,19 @@ impl ReconcileFailed {
         match self {
             Self::NotLeading(_) => "NotLeading".to_owned(),
             Self::Unsound(_) => "Unsound".to_owned(),
+            Self::ChangedMeanwhile(_) => "Conflict".to_owned(),
             _ => "Stopping".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_concurrent_change_is_not_counted_as_a_shutdown() {
+        assert_eq!(ReconcileFailed::ChangedMeanwhile(String::new()).metric_label(), "Conflict");
+        assert_eq!(ReconcileFailed::Caches(CachesClosed).metric_label(), "Stopping");
     }
 }

@@ -25,7 +25,6 @@ use crate::scenario::run_options::unexpected_pass_message;
 /// diagrams extend this far.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
-/// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
@@ -63,7 +62,6 @@ impl Verdict {
     /// The verdicts that count as failures. [`Verdict::Undecided`] is neither a failure nor a pass.
     pub const FAILED: [Self; 4] = [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
 
-    /// Returns the process exit code for this verdict.
     #[must_use]
     pub fn exit_code(self) -> u8 {
         match self {
@@ -131,7 +129,6 @@ pub struct Report {
     pub steps: Vec<StepReport>,
     /// Client traffic statistics, or `None` if the scenario has no traffic.
     pub traffic: Option<HistorySummary>,
-    /// The invariant violations that were detected.
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
@@ -145,7 +142,6 @@ pub struct Report {
     /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
-    /// Wall-clock duration.
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// Hash of the trace, if the world is deterministic.
@@ -178,9 +174,8 @@ impl Report {
     /// Fails a run that passed although a fault or the traffic tested nothing.
     #[must_use]
     pub fn with_strict_checks(mut self) -> Self {
-        if let (Verdict::Pass, Some(reason)) =
-            (self.verdict, self.untested_reasons().into_iter().next())
-        {
+        let first = self.untested_reasons().into_iter().next();
+        if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
             self.reason = Some(reason);
         }
@@ -228,13 +223,11 @@ pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String>
 /// Deterministic measures of a simulation's work: identical for the same build and seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct SimulationCost {
-    /// Number of task polls.
     pub polls: u64,
     /// Number of packets sent on the simulated network.
     pub packets: u64,
 }
 
-/// The result of one scenario step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StepReport {
     pub title: String,
@@ -244,7 +237,6 @@ pub struct StepReport {
     /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
-    /// Wall-clock duration.
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// The operator's API calls during the step, or `None` if the world does not count them.
@@ -336,9 +328,7 @@ mod tests {
     #[test]
     fn a_known_failure_does_not_excuse_an_undecided_run() {
         let report = Report { verdict: Verdict::Undecided, ..Report::sample() };
-        assert_eq!(
-            report.with_known_failure(Some("a bug")).effective_verdict(),
-            Verdict::Undecided
-        );
+        let report = report.with_known_failure(Some("a bug"));
+        assert_eq!(report.effective_verdict(), Verdict::Undecided);
     }
 }

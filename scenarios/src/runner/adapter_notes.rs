@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chaos::{invariants::ready_count_is_accurate::ReadyCountIsAccurate, observation::ForbiddenAct};
 use simulator::kubernetes::api::resource::PODS;
 
-use super::{RunFailure, ScenarioRun};
+use super::{RunFailure, ScenarioRun, StepResult};
 use crate::report::{AdapterNotes, CheckCategory, Verdict};
 
 /// Error texts that indicate a simulator limitation: the simulator's own, and that of Go clients for a kind that is not
@@ -28,13 +28,10 @@ pub(super) struct AdapterFindings {
 impl ScenarioRun<'_> {
     /// Fails the run when the operator exits, unless it is an external process and a fault affects it. Most operators
     /// exit when they lose their Lease or the API server.
-    pub(super) fn handle_operator_exit(&mut self, reason: String) -> Result<(), RunFailure> {
+    pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
-            return Err(RunFailure {
-                aspect: Some(CheckCategory::GetsThere),
-                verdict: Verdict::Crash,
-                reason,
-            });
+            let category = Some(CheckCategory::GetsThere);
+            return Err(RunFailure { verdict: Verdict::Crash, reason, category });
         }
         self.log_timeline(format!("{reason} during a fault and will be restarted"));
         Ok(())
@@ -42,10 +39,10 @@ impl ScenarioRun<'_> {
 
     /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
     pub(super) async fn read_back_after_failure(&mut self) {
-        if self.user.world.program().is_some() && self.settled_history.is_empty() {
+        if self.user.world.program().is_some() && self.history_violations.is_empty() {
             match self.user.read_back(&self.current_history()).await {
-                Ok(read) => self.settled_history.extend(read.lost.into_iter().take(1)),
-                Err(_) => self.noted.unread = true,
+                Ok(read) => self.history_violations.extend(read.lost.into_iter().take(1)),
+                Err(_) => self.findings.unread = true,
             }
         }
     }
@@ -69,46 +66,39 @@ impl ScenarioRun<'_> {
         let readings = all
             .filter(|(key, _)| *key != "read.memory")
             .map(|(key, it)| (key, it.evaluation_summary()));
-        let told = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
+        let warnings = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
             // 0 or `false` can be a valid reading, except for the `pods` selector.
             let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
             Some(format!(
                 "adapter: `{key}` never returned a value ({last}); test it with `scenarios adapter`"
             ))
         });
-        told.collect()
+        warnings.collect()
     }
 
     fn operator_log(&self) -> Vec<String> {
         self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
     }
 
-    pub(super) async fn adapter_notes(
-        &self,
-        ended: &Result<(), RunFailure>,
-    ) -> Option<AdapterNotes> {
+    pub(super) async fn adapter_notes(&self, ended: &StepResult) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
-        let acts = self.user.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
+        let acts = self.user.world.wire().map(|it| it.forbidden_acts()).unwrap_or_default();
         let acts = acts.iter().filter_map(|act| match act {
             ForbiddenAct::BlindDeletion(_) => Some("deletes objects without a UID precondition"),
             ForbiddenAct::WriteStorm(_) => Some("writes the same object in a hot loop"),
             ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
         });
-        let unscored: BTreeSet<_> = acts
-            .chain(
-                self.noted
-                    .is_restless
-                    .then_some("keeps making API calls while the cluster is idle"),
-            )
-            .collect();
+        let restless =
+            self.findings.is_restless.then_some("keeps making API calls while the cluster is idle");
+        let unscored: BTreeSet<_> = acts.chain(restless).collect();
         let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
         Some(AdapterNotes {
             left_out: Vec::new(),
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
-            unread: self.noted.unread,
-            stopped_by: ended.as_ref().err().and_then(|it| it.aspect),
-            overstated_ms: u64::try_from(self.noted.ready.longest_overcount().as_millis())
+            unread: self.findings.unread,
+            stopped_by: ended.as_ref().err().and_then(|it| it.category),
+            overstated_ms: u64::try_from(self.findings.ready.longest_overcount().as_millis())
                 .unwrap_or(u64::MAX),
         })
     }
@@ -127,10 +117,8 @@ impl ScenarioRun<'_> {
             .filter_map(|it| it["state"]["waiting"]["message"].as_str());
         let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
-            Some(format!(
-                "{:.200}",
-                &text[NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?..]
-            ))
+            let start = NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?;
+            Some(format!("{:.200}", &text[start..]))
         })
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chaos::{Observation, traffic::REQUEST_TIMEOUT, world::WorldOperationError};
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, data::require_no_problem};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::require_no_problem};
 use crate::{
     client::User,
     report::{Verdict, run::RunEvent},
@@ -40,13 +40,10 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl ScenarioRun<'_> {
-    pub(super) async fn dispatch_expectation(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    pub(super) async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
         match expectation {
             Expectation::Members { count, within } => {
-                let settled = |look: &Observation| look.check_converged(*count);
+                let settled = |observed: &Observation| observed.check_converged(*count);
                 self.wait_for(expectation, within.duration(), settled).await
             }
             Expectation::Stays { count, lasting } => {
@@ -62,13 +59,13 @@ impl ScenarioRun<'_> {
                 self.wait_for_deletion(expectation, *within, true).await
             }
             Expectation::Condition { kind, holds, within } => {
-                let said = |look: &Observation| {
+                let reported = |observed: &Observation| {
                     if *kind == Condition::Ready {
-                        check_status_is_current(look)?;
+                        check_status_is_current(observed)?;
                     }
-                    check_condition(look, kind.type_name(), *holds)
+                    check_condition(observed, kind.type_name(), *holds)
                 };
-                self.wait_for(expectation, within.duration(), said).await
+                self.wait_for(expectation, within.duration(), reported).await
             }
             Expectation::Tenant { admitted, within } => {
                 let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
@@ -83,7 +80,7 @@ impl ScenarioRun<'_> {
             | Expectation::MomentReadable => self.check_data_expectation(expectation).await,
             Expectation::Drilled { within } => self.wait_for_drill(expectation, *within).await,
             Expectation::StatusNames { text, within } => {
-                let named = |look: &Observation| check_status_mentions(look, text);
+                let named = |observed: &Observation| check_status_mentions(observed, text);
                 self.wait_for(expectation, within.duration(), named).await
             }
             Expectation::Oracle { oracle, .. } => {
@@ -96,9 +93,9 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation in the
-    /// running history counts only if it remains after the open requests have ended.
-    async fn check_no_violation(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation
+    /// in the running history counts only if it remains after the open requests have ended.
+    async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
             && !self.verify_history(&self.current_history()).violations.is_empty()
@@ -110,22 +107,16 @@ impl ScenarioRun<'_> {
         violations.first().map_or(Ok(()), |it| Err(safety_failure(expectation, it)))
     }
 
-    async fn wait_for_drill(
-        &mut self,
-        expectation: &Expectation,
-        within: Span,
-    ) -> Result<(), RunFailure> {
+    async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
         self.observe().await?;
         let before = self.last.as_ref().and_then(last_passed_drill);
-        let another = |look: &Observation| match last_passed_drill(look) {
-            Some(now) if Some(&now) != before.as_ref() => Ok(()),
-            Some(last) => {
-                Err(format!("no drill has passed since {last}; {}", describe_conditions(look)))
-            }
-            None => Err(format!(
-                "no drill has finished yet, or the last one failed; {}",
-                describe_conditions(look)
-            )),
+        let another = |observed: &Observation| {
+            let missing = match last_passed_drill(observed) {
+                Some(now) if Some(&now) != before.as_ref() => return Ok(()),
+                Some(last) => format!("no drill has passed since {last}"),
+                None => "no drill has finished yet, or the last one failed".to_owned(),
+            };
+            Err(format!("{missing}; {}", describe_conditions(observed)))
         };
         self.wait_for(expectation, within.duration(), another).await
     }
@@ -135,14 +126,12 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         within: Duration,
         mut come_true: impl FnMut(&Observation) -> Result<(), String>,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + within;
         loop {
             self.observe().await?;
-            let seen = self
-                .last
-                .as_ref()
-                .map_or(Err("the cluster has not been observed yet".to_owned()), &mut come_true);
+            let unobserved = Err("the cluster has not been observed yet".to_owned());
+            let seen = self.last.as_ref().map_or(unobserved, &mut come_true);
             let Err(missing) = seen else { return Ok(()) };
             self.wait_or_time_out(expectation, deadline, missing).await?;
         }
@@ -153,18 +142,13 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         count: u32,
         within: Span,
-    ) -> Result<(), RunFailure> {
-        let deadline = self.user.elapsed() + within.duration();
-        loop {
-            self.observe().await?;
-            let beside = self
-                .with_retries(async |user, cluster| user.observe_second_cluster(cluster).await)
-                .await?;
-            let Err(missing) = beside.check_converged(count) else {
-                return Ok(());
-            };
-            self.wait_or_time_out(expectation, deadline, missing).await?;
-        }
+    ) -> StepResult {
+        let cluster = &self.scenario.cluster;
+        let lacks = async |user: &User| {
+            let second = user.observe_second_cluster(cluster).await?;
+            Ok(second.check_converged(count).err())
+        };
+        self.wait_until_complete(expectation, within, lacks).await
     }
 
     /// Polls `lacks` until it reports nothing missing, or fails after `within`.
@@ -173,14 +157,12 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         within: Span,
         lacks: impl AsyncFn(&User) -> Result<Option<String>, WorldOperationError>,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
             let missing = self.with_retries(async |user, _| lacks(user).await);
-            let Some(missing) = missing.await? else {
-                return Ok(());
-            };
+            let Some(missing) = missing.await? else { return Ok(()) };
             self.wait_or_time_out(expectation, deadline, missing).await?;
         }
     }
@@ -191,12 +173,12 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         deadline: Duration,
         missing: String,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
             return Err(not_met_in_time(expectation, &missing));
         }
-        (self.tell)(RunEvent::Waiting { at, missing });
+        (self.emit)(RunEvent::Waiting { at, missing });
         self.advance_time(deadline - at).await
     }
 
@@ -206,26 +188,24 @@ impl ScenarioRun<'_> {
         &mut self,
         expectation: &Expectation,
         count: u32,
-    ) -> Result<(), RunFailure> {
-        let Some(over) = self.faults.last_fault_end() else {
-            return Ok(());
-        };
+    ) -> StepResult {
+        let Some(over) = self.faults.last_fault_end() else { return Ok(()) };
         let left_out_until =
             self.faults.last_member_fault_end().map(|it| it + STALE_STATUS_GRACE_PERIOD);
         let mut excused = false;
         while self.user.elapsed() < over + REELECTION_GRACE_PERIOD {
             self.observe().await?;
-            let Some(look) = &self.last else { continue };
-            let leaves_out = look.resource.as_ref().is_some_and(|it| it.ready < count);
-            excused |= leaves_out && Some(look.at) < left_out_until;
-            excused |= look.check_members_agree(count).is_err();
+            let Some(observed) = &self.last else { continue };
+            let leaves_out = observed.resource.as_ref().is_some_and(|it| it.ready < count);
+            excused |= leaves_out && Some(observed.at) < left_out_until;
+            excused |= observed.check_members_agree(count).is_err();
             if !excused {
-                let settled = look.check_converged(count);
+                let settled = observed.check_converged(count);
                 settled.map_err(|missing| stopped_holding(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
-        let settled = |look: &Observation| look.check_converged(count);
+        let settled = |observed: &Observation| observed.check_converged(count);
         self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
@@ -236,7 +216,7 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         count: u32,
         lasting: Span,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         if !self.has_converged {
             let converged = |observation: &Observation| observation.check_converged(count);
             self.wait_for(expectation, CREATION_TIMEOUT, converged).await?;
@@ -251,19 +231,18 @@ impl ScenarioRun<'_> {
         let mut calls = None;
         loop {
             self.observe().await?;
-            let Some(look) = &self.last else { continue };
-            look.check_converged(count)
+            let Some(observed) = &self.last else { continue };
+            observed
+                .check_converged(count)
                 .map_err(|missing| stopped_holding(expectation, &missing))?;
-            let before = first.get_or_insert_with(|| look.clone());
-            if pod_identities(before) != pod_identities(look) {
-                return Err(stopped_holding(
-                    expectation,
-                    "a pod or member was replaced or restarted",
-                ));
+            let before = first.get_or_insert_with(|| observed.clone());
+            if pod_identities(before) != pod_identities(observed) {
+                let what = "a pod or member was replaced or restarted";
+                return Err(stopped_holding(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
-            let schedules = look.resource.as_ref().is_some_and(|it| it.has_scheduled_backups());
+            let schedules = observed.resource.as_ref().is_some_and(|it| it.has_scheduled_backups());
             if calls.is_none() && at >= rests && !schedules {
                 calls = self.user.world.calls().map(|calls| (at, calls));
             }
@@ -275,15 +254,13 @@ impl ScenarioRun<'_> {
                 let made = now.since(&before).kubernetes;
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
-                    self.noted.is_restless |= rest.is_err();
+                    self.findings.is_restless |= rest.is_err();
                     return Ok(());
                 }
                 return rest.map_err(|what| stopped_holding(expectation, &what));
             }
-            (self.tell)(RunEvent::Waiting {
-                at,
-                missing: "nothing; checking that the cluster stays stable".to_owned(),
-            });
+            let missing = "nothing; checking that the cluster stays stable".to_owned();
+            (self.emit)(RunEvent::Waiting { at, missing });
             self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
         }
     }
@@ -293,7 +270,7 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         within: Span,
         volumes_stay: bool,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
@@ -313,19 +290,12 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn check_user_objects_untouched(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
         let touched = self.with_retries(async |user, _| user.check_user_objects().await);
         require_no_problem(expectation, touched.await?.into_iter().next())
     }
 
-    fn check_no_write_stall(
-        &self,
-        expectation: &Expectation,
-        longest: Span,
-    ) -> Result<(), RunFailure> {
+    fn check_no_write_stall(&self, expectation: &Expectation, longest: Span) -> StepResult {
         let now = self.user.elapsed();
         let stall = self.current_history().longest_stall(self.step_began, now);
         if stall <= longest.duration() {
@@ -335,7 +305,7 @@ impl ScenarioRun<'_> {
         Err(stopped_holding(expectation, &what))
     }
 
-    async fn check_writes_readable(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
         let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.per;
         while self.current_history().acknowledged().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
@@ -353,59 +323,54 @@ impl ScenarioRun<'_> {
             },
         ));
         let lost = result.lost.first().cloned();
-        self.settled_history.extend(result.lost);
-        match lost {
-            None => Ok(()),
-            Some(violation) => Err(safety_failure(expectation, &violation)),
-        }
+        self.history_violations.extend(result.lost);
+        lost.map_or(Ok(()), |violation| Err(safety_failure(expectation, &violation)))
     }
 }
 
 /// Fails unless the status's `observedGeneration` matches the current spec.
-fn check_status_is_current(look: &Observation) -> Result<(), String> {
-    let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
+fn check_status_is_current(observed: &Observation) -> Result<(), String> {
+    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let is_current = resource.observed_generation == Some(resource.generation);
-    is_current
-        .then_some(())
-        .ok_or_else(|| "the status does not reflect the latest spec yet".to_owned())
+    is_current.then_some(()).ok_or("the status does not reflect the latest spec yet".to_owned())
 }
 
-fn check_condition(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
-    let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
+fn check_condition(observed: &Observation, kind: &str, holds: bool) -> Result<(), String> {
+    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     match resource.condition(kind) {
-        Some(said) if said == holds => Ok(()),
-        Some(said) => Err(format!("the status says {kind}={said}")),
+        Some(reported) if reported == holds => Ok(()),
+        Some(reported) => Err(format!("the status says {kind}={reported}")),
         None => Err(format!("the status has no True or False value for condition {kind}")),
     }
 }
 
-fn check_status_mentions(look: &Observation, text: &str) -> Result<(), String> {
-    let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
-    let mut conditions = resource.conditions.iter();
-    if conditions.any(|it| it.reason.contains(text) || it.message.contains(text)) {
+fn check_status_mentions(observed: &Observation, text: &str) -> Result<(), String> {
+    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
+    if resource.conditions.iter().any(|it| it.reason.contains(text) || it.message.contains(text)) {
         return Ok(());
     }
-    Err(describe_conditions(look))
+    Err(describe_conditions(observed))
 }
 
 /// Returns the completion time of the last drill, if it passed.
-pub(super) fn last_passed_drill(look: &Observation) -> Option<String> {
-    look.resource.as_ref()?.drilled.clone()
+pub(super) fn last_passed_drill(observed: &Observation) -> Option<String> {
+    observed.resource.as_ref()?.drilled.clone()
 }
 
-fn describe_conditions(look: &Observation) -> String {
-    let conditions = look.resource.iter().flat_map(|it| &it.conditions);
-    let said: Vec<String> = conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
-    format!("the status says: {}", said.join("; "))
+fn describe_conditions(observed: &Observation) -> String {
+    let conditions = observed.resource.iter().flat_map(|it| &it.conditions);
+    let reported: Vec<String> =
+        conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
+    format!("the status says: {}", reported.join("; "))
 }
 
 /// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
-fn pod_identities(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
-    let pods = look.pods.iter();
+fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
+    let pods = observed.pods.iter();
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
-fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
+pub(super) fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not come true: {missing}"))
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{RunFailure, ScenarioRun};
+use super::{RunFailure, ScenarioRun, StepResult};
 pub use crate::compat::runner_soak::*;
 use crate::{
     report::{
@@ -15,7 +15,6 @@ use crate::{
     scenario::{Cluster, parse_version},
 };
 
-/// Interval between observations during an idle period.
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Minimum time for which the world is out of idle mode before the next episode.
@@ -26,7 +25,7 @@ const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
 
 impl ScenarioRun<'_> {
     /// Runs the scenario's steps, then episodes until the soak duration has elapsed.
-    pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> Result<(), RunFailure> {
+    pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> StepResult {
         self.run_all_steps().await?;
         let mut episodes = soak.episodes.of(&self.scenario.cluster);
         let page = soak.report_every.min(MAX_HISTORY_PERIOD);
@@ -39,7 +38,7 @@ impl ScenarioRun<'_> {
             let Some(step) = episodes.next() else { break };
             let cluster = self.desired_cluster();
             let episode = Episode { number, cluster, step: step.clone() };
-            (self.tell)(RunEvent::Episode(Box::new(episode)));
+            (self.emit)(RunEvent::Episode(Box::new(episode)));
             self.run_step(number as usize, &step).await?;
             played = number;
             let end = (began + soak.episode).min(soak.lasting);
@@ -58,14 +57,15 @@ impl ScenarioRun<'_> {
     /// Returns the scenario's cluster with the currently desired size and version.
     fn desired_cluster(&self) -> Cluster {
         let cluster = self.scenario.cluster.clone();
-        let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
+        let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
+        else {
             return cluster;
         };
         let version = parse_version(&resource.version).unwrap_or(cluster.version);
         Cluster { size: resource.wanted, version, ..cluster }
     }
 
-    async fn idle_until(&mut self, end: Duration) -> Result<(), RunFailure> {
+    async fn idle_until(&mut self, end: Duration) -> StepResult {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
@@ -79,7 +79,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks the current client history, deletes its keys, starts a new one and reports progress.
-    async fn rotate_history(&mut self, episodes: u32) -> Result<(), RunFailure> {
+    async fn rotate_history(&mut self, episodes: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
@@ -100,7 +100,7 @@ impl ScenarioRun<'_> {
             database: std::mem::take(&mut self.largest_database),
             clients: self.summary,
         };
-        (self.tell)(RunEvent::Turned(progress));
+        (self.emit)(RunEvent::Turned(progress));
         Ok(())
     }
 }
