@@ -1,4 +1,4 @@
 version: 2
 updates:
   - {package-ecosystem: cargo, directory: /, schedule: {interval: weekly}, groups: {all: {patterns: ["*"]}}}
-  - {package-ecosystem: github-actions, directory: /, schedule: {interval: weekly}}
+  - {package-ecosystem: github-actions, directories: [/, "/.github/actions/*"], schedule: {interval: weekly}}

@@ -17,12 +17,23 @@ jobs:
       fail-fast: false
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
+        with: {components: "clippy,rustfmt"}
       - uses: Swatinem/rust-cache@v2
-      - name: Install etcd
+      - name: Allow the user namespaces that real etcd processes run in
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Install etcd, etcdctl and kubectl
         run: |
+          tools=$RUNNER_TEMP/tools
+          mkdir "$tools"
           url=https://github.com/etcd-io/etcd/releases/download/v${{ matrix.etcd }}
-          curl -fsSL "$url/etcd-v${{ matrix.etcd }}-linux-amd64.tar.gz" | tar xz --strip-components=1 -C "$RUNNER_TEMP"
-          echo "ETCD_BIN=$RUNNER_TEMP/etcd" >> "$GITHUB_ENV"
+          curl -fsSL "$url/etcd-v${{ matrix.etcd }}-linux-amd64.tar.gz" | tar xz --strip-components=1 -C "$tools"
+          curl -fsSL -o "$tools/kubectl" https://dl.k8s.io/release/v1.32.4/bin/linux/amd64/kubectl
+          chmod +x "$tools/kubectl"
+          "$tools/etcdctl" version
+          "$tools/kubectl" version --client
+          echo "ETCD_BIN=$tools/etcd" >>"$GITHUB_ENV"
+          echo "$tools" >>"$GITHUB_PATH"
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-deny}
       - name: Install promtool for the alert tests
@@ -34,6 +45,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --locked --release --workspace --bin scenarios
         env: {BUILD_COMMIT: "${{ github.sha }}"}
@@ -86,9 +98,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - uses: taiki-e/install-action@v2
-        with: {tool: cargo-semver-checks}
+        with: {tool: cargo-semver-checks@0.51.0} # must read the rustdoc format of .ci/rust-version
       # `--workspace` skips crates with `publish = false`. Without `--release-type`, version 0.2 could break anything.
       # `scenarios` re-exports items that moved to `chaos` after 1faabf5, and the tool reports those as missing.
       - name: Compare the public API with the latest release
@@ -103,6 +116,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - uses: helm/kind-action@v1
         with: {install_only: true}

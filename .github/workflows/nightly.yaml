@@ -12,8 +12,9 @@ jobs:
       seed: ${{ steps.seed.outputs.seed }}
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
+        with: {components: llvm-tools}
       - uses: Swatinem/rust-cache@v2
-      - run: rustup component add llvm-tools
       - run: scenarios/campaign/build
         env: {BUILD_COMMIT: "${{ github.sha }}"}
       - uses: actions/upload-artifact@v4
@@ -61,6 +62,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
       - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-go@v5
         with: {go-version: stable, cache-dependency-path: chaos/porcupine/go.sum}
@@ -73,6 +75,7 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-deny}
       - run: cargo deny check advisories

@@ -23,12 +23,15 @@ jobs:
       SYFT_CHECK_FOR_APP_UPDATE: "false"
     steps:
       - uses: actions/checkout@v4
-      - uses: sigstore/cosign-installer@v4
+      - uses: ./.github/actions/rust
+      - uses: sigstore/cosign-installer@v4.1.2 # there is no v4 tag
       - uses: anchore/sbom-action/download-syft@v0
       - name: Install the arm64 cross compiler
         run: |
           rustup target add aarch64-unknown-linux-gnu
           sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu
+      - name: Set the repository that kubectl-etcd links to
+        run: sed -i "s|^repository = .*|repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"|" Cargo.toml
       - name: Build the release files
         run: |
           version=${GITHUB_REF_NAME#v}
