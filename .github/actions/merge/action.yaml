@@ -1,9 +1,12 @@
+# From another repository: `uses: OWNER/REPOSITORY/.github/actions/merge@REF`, with the same REF as the shards.
 name: Merge scenarios
 description: Merges the results uploaded by the shards of the `scenarios` action into one report (`scenarios merge`).
 inputs:
   program:
-    description: Path of the `scenarios` binary. Must be the same build that ran the shards.
-    default: scenarios
+    description: >-
+      Path of the `scenarios` binary. Must be the same build that ran the shards. Defaults to `scenarios` on the PATH.
+      If there is none, the action builds it from its own checkout and caches it.
+    default: ""
   shards:
     description: The `artifact` input of the shards.
     default: scenarios
@@ -19,13 +22,39 @@ inputs:
 runs:
   using: composite
   steps:
+    - id: program
+      shell: bash
+      env:
+        PROGRAM: ${{ inputs.program }}
+      run: |
+        "$GITHUB_ACTION_PATH/../scenarios/program" find "$PROGRAM"
+    - id: cache
+      if: steps.program.outputs.cache-key != ''
+      uses: actions/cache/restore@v5
+      with:
+        path: ${{ steps.program.outputs.path }}
+        key: ${{ steps.program.outputs.cache-key }}
+    - id: build
+      if: steps.program.outputs.cache-key != '' && steps.cache.outputs.cache-hit != 'true'
+      shell: bash
+      env:
+        PROGRAM: ${{ steps.program.outputs.path }}
+        SOURCE: ${{ steps.program.outputs.source }}
+      run: |
+        "$GITHUB_ACTION_PATH/../scenarios/program" build "$PROGRAM" "$SOURCE"
+    # Saved here because actions/cache saves only at the end of a job that succeeds.
+    - if: steps.build.outcome == 'success'
+      uses: actions/cache/save@v5
+      with:
+        path: ${{ steps.program.outputs.path }}
+        key: ${{ steps.program.outputs.cache-key }}
     - uses: actions/download-artifact@v4
       with:
         pattern: ${{ inputs.shards }}-*-of-*
         path: ${{ runner.temp }}/shards
     - shell: bash
       env:
-        PROGRAM: ${{ inputs.program }}
+        PROGRAM: ${{ steps.program.outputs.path }}
         REQUIRE_COVERAGE: ${{ inputs.require-coverage }}
         OUT: ${{ inputs.out }}
       run: |

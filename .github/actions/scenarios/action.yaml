@@ -1,9 +1,12 @@
+# From another repository: `uses: OWNER/REPOSITORY/.github/actions/scenarios@REF`
 name: Scenarios
 description: Runs the scenarios, then saved failures, then fuzzing (`scenarios ci`).
 inputs:
   program:
-    description: Path of the `scenarios` binary, built from the commit under test.
-    default: scenarios
+    description: >-
+      Path of the `scenarios` binary. Defaults to `scenarios` on the PATH. If there is none, the action builds it from
+      its own checkout and caches it.
+    default: ""
   scenarios:
     description: Space-separated scenario names or paths. Defaults to all built-in scenarios.
     default: ""
@@ -31,10 +34,36 @@ inputs:
 runs:
   using: composite
   steps:
-    - id: ci
+    - id: program
       shell: bash
       env:
         PROGRAM: ${{ inputs.program }}
+      run: |
+        "$GITHUB_ACTION_PATH/program" find "$PROGRAM"
+    - id: cache
+      if: steps.program.outputs.cache-key != ''
+      uses: actions/cache/restore@v5
+      with:
+        path: ${{ steps.program.outputs.path }}
+        key: ${{ steps.program.outputs.cache-key }}
+    - id: build
+      if: steps.program.outputs.cache-key != '' && steps.cache.outputs.cache-hit != 'true'
+      shell: bash
+      env:
+        PROGRAM: ${{ steps.program.outputs.path }}
+        SOURCE: ${{ steps.program.outputs.source }}
+      run: |
+        "$GITHUB_ACTION_PATH/program" build "$PROGRAM" "$SOURCE"
+    # Saved here because actions/cache saves only at the end of a job that succeeds.
+    - if: steps.build.outcome == 'success'
+      uses: actions/cache/save@v5
+      with:
+        path: ${{ steps.program.outputs.path }}
+        key: ${{ steps.program.outputs.cache-key }}
+    - id: ci
+      shell: bash
+      env:
+        PROGRAM: ${{ steps.program.outputs.path }}
         SCENARIOS: ${{ inputs.scenarios }}
         SHARD: ${{ inputs.shard }}
         FOR: ${{ inputs.for }}
@@ -50,7 +79,7 @@ runs:
         if [ "$SHRINK" = false ]; then options+=(--no-shrink); fi
         exec "$PROGRAM" ci --color always --jobs "$(nproc)" --shard "$SHARD" --for "$FOR" --seed "$SEED" \
           "${options[@]}" -- "${names[@]}"
-    - if: always()
+    - if: always() && steps.ci.outputs.share != ''
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}-${{ steps.ci.outputs.share }}
