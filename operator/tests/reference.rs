@@ -1,5 +1,4 @@
-//! Checks that `docs/reference.md` lists every CRD field and condition reason, and that no released interface is
-//! removed.
+//! Checks that `docs/reference/` lists every CRD field and condition reason, and that no released interface is removed.
 //!
 //! After changing a field, run `RECORD=1 cargo test --workspace --test reference`.
 
@@ -7,8 +6,14 @@ use std::{fs, path::PathBuf, process::Command};
 
 use serde_json::Value;
 
-fn reference_path() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference.md")
+const API_PAGE: &str = "docs/reference/api.md";
+const CONDITIONS_PAGE: &str = "docs/reference/conditions-and-events.md";
+
+/// Fields with the same schema as `spec.backup.store`, which is the only store that the tables expand.
+const REPEATED_STORES: [&str; 3] = ["spec.bootstrap.restore.store", "spec.store", "status.store"];
+
+fn page_path(page: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(page)
 }
 
 /// Appends a Markdown table row for every field below `path`. Kubernetes types have no descriptions in the schema and
@@ -32,13 +37,11 @@ fn append_field_rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
         } else {
             (path, field)
         };
-        let told = inner.1["properties"].as_object().is_some_and(|fields| {
+        let is_documented = inner.1["properties"].as_object().is_some_and(|fields| {
             let mut fields = fields.values();
             fields.any(|field| field["description"].is_string())
         });
-        // This has the same fields as `spec.backup`, so it is not expanded again.
-        let is_again = inner.0 == "spec.bootstrap.restore.store";
-        if told && name != "conditions" && !is_again {
+        if is_documented && name != "conditions" && !REPEATED_STORES.contains(&inner.0.as_str()) {
             self::append_field_rows(&inner.0, inner.1, rows);
         }
     }
@@ -64,7 +67,7 @@ fn field_table(of: usize, below: &str) -> String {
     let schema = &schemas[below];
     let mut rows = Vec::new();
     self::append_field_rows(below, schema, &mut rows);
-    format!("| field | type | default | |\n|---|---|---|---|\n{}\n", rows.join("\n"))
+    format!("| Field | Type | Default | Description |\n|---|---|---|---|\n{}\n", rows.join("\n"))
 }
 
 /// Returns `page` with each field table regenerated between its two markers.
@@ -83,13 +86,13 @@ fn regenerate_tables(mut page: String) -> String {
 
 #[test]
 fn field_tables_are_up_to_date() {
-    let page = fs::read_to_string(self::reference_path()).expect("the reference");
+    let page = fs::read_to_string(page_path(API_PAGE)).expect("the reference");
     let filled = regenerate_tables(page.clone());
     if std::env::var_os("RECORD").is_some() {
-        fs::write(self::reference_path(), filled).expect("to write the reference");
+        fs::write(page_path(API_PAGE), filled).expect("to write the reference");
         return;
     }
-    assert_eq!(page, filled, "docs/reference.md is out of date; rerun with RECORD=1 to update it");
+    assert_eq!(page, filled, "{API_PAGE} is out of date; rerun with RECORD=1 to update it");
 }
 
 /// Returns the condition reasons in a source file: the string literals that are one capitalized word.
@@ -104,7 +107,7 @@ fn reasons_in_file(file: &str) -> Vec<String> {
 
 #[test]
 fn every_reason_is_listed() {
-    let page = fs::read_to_string(reference_path()).expect("the reference");
+    let page = fs::read_to_string(page_path(CONDITIONS_PAGE)).expect("the reference");
     let files = [
         "plan/waiting.rs",
         "plan/action.rs",
@@ -118,7 +121,7 @@ fn every_reason_is_listed() {
         for reason in reasons {
             assert!(
                 page.contains(&format!("`{reason}`")),
-                "reason {reason} from {file} is missing from docs/reference.md"
+                "reason {reason} from {file} is missing from {CONDITIONS_PAGE}"
             );
         }
     }
