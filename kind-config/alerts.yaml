@@ -3,6 +3,7 @@
 # By default, kube-prometheus-stack selects only objects labelled with its Helm release name, here `monitoring`, and
 # silently ignores the rest:
 #   kubectl label -f kind-config/alerts.yaml -f kind-config/etcd-alerts.yaml release=monitoring
+# In a checkout, each runbook_url is a path in the repository. In a release, it is a URL.
 # A cluster that the operator cannot observe has no quorum margin metric; EtcdReconcileStalled covers that case.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -46,7 +47,7 @@ spec:
           for: 15s
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-leader-quorum-lost-context-deadline-exceeded
+            runbook_url: docs/runbooks/quorum-loss.md#quorum-is-lost
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has lost its quorum'
             description: 'Run kubectl -n {{ $labels.namespace }} describe etcdcluster {{ $labels.cluster }} to see what is lost and how to recover.'
         - alert: EtcdNoFaultTolerance
@@ -54,34 +55,34 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#a-member-is-down-or-a-node-has-died
+            runbook_url: docs/runbooks/quorum-loss.md#a-member-or-node-is-down
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} cannot lose another member without losing quorum'
         - alert: EtcdReconcileStalled
           expr: etcd_operator_cluster_seconds_since_successful_pass > 300
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-operator-does-nothing
+            runbook_url: docs/runbooks/by-alert.md#the-operator-is-not-reconciling
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has not been reconciled for 5 minutes'
         - alert: EtcdClusterNotRunning
           expr: max by (namespace, cluster, phase) (etcd_operator_cluster_phase{phase!~"Running|Stopped"}) > 0 unless on (namespace, cluster) etcd_operator_cluster_waiting{reason="OthersStay"}
           for: 30m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-cluster-stays-in-creating-scaling-or-upgrading
+            runbook_url: docs/runbooks/not-ready.md#stuck-in-creating-scaling-or-upgrading
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has been {{ $labels.phase }} for 30 minutes'
         - alert: EtcdClusterPaused
           expr: etcd_operator_cluster_waiting{reason="Paused"} == 1
           for: 6h
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#keep-the-operator-away-while-you-look
+            runbook_url: docs/runbooks/not-ready.md#paused-or-waiting-for-a-maintenance-window
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has been paused for 6 hours: the operator is not repairing members or renewing certificates'
         - alert: EtcdDatabaseAlmostFull
           expr: etcd_operator_cluster_quota_used_ratio > 0.9
           for: 15m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
+            runbook_url: docs/runbooks/database-full.md#database-space-exceeded-nospace
             summary: 'a database of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has reached 90 % of its quota'
             description: 'At 100 % etcd rejects writes. Increase spec.storage.size, or spec.options.quotaBackendBytes if it is set.'
         - alert: EtcdNotBackedUp
@@ -89,7 +90,7 @@ spec:
           for: 15m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-recent-backup
+            runbook_url: docs/runbooks/by-alert.md#no-recent-backup
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} has no recent backup'
             description: 'See the BackedUp condition of the EtcdCluster for the reason.'
         - alert: EtcdWritesNotStored
@@ -97,14 +98,14 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-recent-backup
+            runbook_url: docs/runbooks/by-alert.md#no-recent-backup
             summary: 'continuous backup of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} is not archiving writes'
             description: 'spec.backup.continuous is set. For the reason, run `kubectl logs` on the log archiver pod, whose name ends with -follow.'
         - alert: EtcdCertificateEnds
           expr: etcd_operator_cluster_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#certificate-has-expired-x509-bad-certificate
+            runbook_url: docs/runbooks/by-alert.md#certificate-expired-x509-bad-certificate
             summary: 'the certificate of etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} expires within 14 days'
             description: 'See the CertificatesValid condition of the EtcdCluster for the reason.'
         - alert: EtcdCertificateRefused
@@ -112,7 +113,7 @@ spec:
           for: 15m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#certificate-has-expired-x509-bad-certificate
+            runbook_url: docs/runbooks/by-alert.md#certificate-expired-x509-bad-certificate
             summary: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }} cannot use its configured certificate'
             description: 'See the CertificatesValid condition of the EtcdCluster for the reason.'
         - alert: EtcdDefinitionOutdated
@@ -120,7 +121,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-operator-does-nothing
+            runbook_url: docs/runbooks/by-alert.md#the-operator-is-not-reconciling
             summary: 'CustomResourceDefinition {{ $labels.crd }} is missing, or older than the etcd operator'
             description: 'With an outdated CRD, Kubernetes drops fields such as spec.tls and spec.backup from every object that is written. See the operator log for how to install the current CRD.'
         - alert: EtcdOperatorNoLeader
@@ -128,5 +129,5 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-operator-does-nothing
+            runbook_url: docs/runbooks/by-alert.md#the-operator-is-not-reconciling
             summary: 'no etcd operator replica is the leader'

@@ -26,7 +26,7 @@ spec:
           for: 20m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#a-member-is-down-or-a-node-has-died
+            runbook_url: docs/runbooks/quorum-loss.md#a-member-or-node-is-down
             summary: 'etcd cluster members are down.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: members are down ({{ $value }}).'
         - alert: etcdInsufficientMembers
@@ -35,7 +35,7 @@ spec:
           for: 3m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-leader-quorum-lost-context-deadline-exceeded
+            runbook_url: docs/runbooks/quorum-loss.md#quorum-is-lost
             summary: 'etcd cluster has insufficient number of members.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: insufficient members ({{ $value }}).'
         - alert: etcdNoLeader
@@ -44,7 +44,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-leader-quorum-lost-context-deadline-exceeded
+            runbook_url: docs/runbooks/quorum-loss.md#quorum-is-lost
             summary: 'etcd cluster has no leader.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: member {{ $labels.pod }} has no leader.'
         - alert: etcdHighNumberOfLeaderChanges
@@ -53,7 +53,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-leader-changes-again-and-again
+            runbook_url: docs/runbooks/by-alert.md#frequent-leader-elections
             summary: 'etcd cluster has high number of leader changes.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }} leader changes within the last 15 minutes. Frequent elections may be a sign of insufficient resources, high network latency, or disruptions by other components and should be investigated.'
         # Excludes "Authenticate": the operator calls it to probe whether authentication is enabled, and it fails if not.
@@ -66,7 +66,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd cluster has high number of failed grpc requests.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }}% of requests for {{ $labels.grpc_method }} failed on {{ $labels.pod }}.'
         - alert: etcdHighNumberOfFailedGRPCRequests
@@ -78,7 +78,7 @@ spec:
           for: 5m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd cluster has high number of failed grpc requests.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }}% of requests for {{ $labels.grpc_method }} failed on {{ $labels.pod }}.'
         - alert: etcdGRPCRequestsSlow
@@ -88,7 +88,7 @@ spec:
           for: 10m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd requests are slow.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: 99th percentile apply duration of {{ $labels.op }} requests on {{ $labels.pod }} is {{ $value }}s.'
         - alert: etcdMemberCommunicationSlow
@@ -98,7 +98,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd cluster member communication is slow.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: member communication with {{ $labels.To }} is taking {{ $value }}s on {{ $labels.pod }}.'
         - alert: etcdHighNumberOfFailedProposals
@@ -107,7 +107,7 @@ spec:
           for: 15m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#the-leader-changes-again-and-again
+            runbook_url: docs/runbooks/by-alert.md#frequent-leader-elections
             summary: 'etcd cluster has high number of proposal failures.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: {{ $value }} proposal failures within the last 30 minutes on {{ $labels.pod }}.'
         - alert: etcdHighFsyncDurations
@@ -117,7 +117,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd cluster 99th percentile fsync durations are too high.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: 99th percentile fsync durations are {{ $value }}s on {{ $labels.pod }}.'
         - alert: etcdHighFsyncDurations
@@ -127,7 +127,7 @@ spec:
           for: 10m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd cluster 99th percentile fsync durations are too high.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: 99th percentile fsync durations are {{ $value }}s on {{ $labels.pod }}.'
         - alert: etcdHighCommitDurations
@@ -137,7 +137,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#etcd-is-slow-request-timed-out
+            runbook_url: docs/runbooks/by-alert.md#high-latency-request-timed-out
             summary: 'etcd cluster 99th percentile commit durations are too high.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: 99th percentile commit durations {{ $value }}s on {{ $labels.pod }}.'
         - alert: etcdDatabaseQuotaLowSpace
@@ -146,7 +146,7 @@ spec:
           for: 10m
           labels: {severity: critical}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
+            runbook_url: docs/runbooks/database-full.md#database-space-exceeded-nospace
             summary: 'etcd cluster database is running full.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the database of {{ $labels.pod }} is at {{ $value | humanize }} % of its quota, and etcd rejects writes when it is full. Increase spec.storage.size, or delete keys and compact the history.'
         - alert: etcdExcessiveDatabaseGrowth
@@ -155,7 +155,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
+            runbook_url: docs/runbooks/database-full.md#database-space-exceeded-nospace
             summary: 'etcd cluster database growing very fast.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: Predicting running out of disk space in the next four hours, based on write observations within the past four hours on {{ $labels.pod }}, please check as it might be disruptive.'
         - alert: etcdDatabaseHighFragmentationRatio
@@ -164,6 +164,6 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#database-space-exceeded
+            runbook_url: docs/runbooks/database-full.md#database-space-exceeded-nospace
             summary: 'etcd database size in use is less than 50% of the actual allocated storage.'
             description: 'etcd cluster {{ $labels.namespace }}/{{ $labels.cluster }}: database size in use on {{ $labels.pod }} is {{ $value | humanizePercentage }} of the actual allocated disk space, and the operator reclaims the rest by defragmenting unless spec.defragmentation is Disabled.'

@@ -1,8 +1,6 @@
 apiVersion: v2
 name: etcd-operator
 description: Runs etcd clusters on Kubernetes
-home: https://github.com/etcd-operator/etcd-operator-rs
-sources: [https://github.com/etcd-operator/etcd-operator-rs]
 type: application
 version: 0.1.0
 appVersion: dev # set to the version by kind-config/release

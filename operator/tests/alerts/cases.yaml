@@ -41,7 +41,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: a, cluster: db}
             exp_annotations:
-              runbook_url: https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#no-leader-quorum-lost-context-deadline-exceeded
+              runbook_url: docs/runbooks/quorum-loss.md#quorum-is-lost
               summary: etcd cluster a/db has lost its quorum
               description: Run kubectl -n a describe etcdcluster db to see what is lost and how to recover.
 
