@@ -14,7 +14,7 @@ etcd:
 externalEtcd:
   host:
     - https://demo-client.default.svc:2379
-  user: "" # if the cluster has EtcdUsers, set a user with a password: see docs/users.md
+  user: "" # if the cluster has EtcdUsers, set a user with a password: see docs/operator/users.md
 apisix:
   ssl:
     enabled: true # otherwise APISIX does not load the CA certificate

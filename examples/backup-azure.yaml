@@ -1,5 +1,5 @@
 # Backs up `demo` to Azure Blob Storage. Every Sunday, a restore test (drill) verifies the latest backup.
-# Required permissions: docs/backup-stores.md
+# Required permissions: docs/operator/backup-storage.md
 #   kubectl create secret generic backup-store --from-literal=AZURE_STORAGE_ACCOUNT=… --from-literal=AZURE_STORAGE_KEY=…
 # On AKS, you can use a ServiceAccount instead of the key; see the same page.
 apiVersion: etcd.etcd.io/v1alpha1

@@ -1,4 +1,4 @@
-# Continuous backup of `demo`, encrypted so that the storage provider cannot read it: docs/backup-encryption.md
+# Continuous backup of `demo`, encrypted so that the storage provider cannot read it: docs/operator/backup-storage.md
 #   kubectl create secret generic backup-store --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
 #   age-keygen -o key.txt        # keep it outside this Kubernetes cluster: you cannot restore without it
 apiVersion: etcd.etcd.io/v1alpha1

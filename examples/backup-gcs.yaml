@@ -1,5 +1,5 @@
 # Backs up `demo` to Google Cloud Storage. Every Sunday, a restore test (drill) verifies the latest backup.
-# Required permissions: docs/backup-stores.md
+# Required permissions: docs/operator/backup-storage.md
 #   kubectl create secret generic backup-store --from-file=service-account.json
 # On GKE, you can use a ServiceAccount instead of the key; see the same page.
 apiVersion: etcd.etcd.io/v1alpha1

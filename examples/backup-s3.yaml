@@ -1,6 +1,6 @@
 # Backs up `demo` to Amazon S3 or an S3-compatible store. Every Sunday, a restore test (drill) verifies
 # the latest backup.
-# Required permissions: docs/backup-stores.md
+# Required permissions: docs/operator/backup-storage.md
 #   kubectl create secret generic backup-store --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
 # On EKS, you can use a ServiceAccount with an IAM role instead of keys; see the same page.
 apiVersion: etcd.etcd.io/v1alpha1

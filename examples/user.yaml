@@ -1,5 +1,5 @@
 # An application user with its own certificate and key prefix in the cluster `demo`. The certificate is in the Secret `billing-etcd`.
-# The first EtcdUser enables etcd authentication; read docs/users.md first.
+# The first EtcdUser enables etcd authentication; read docs/operator/users.md first.
 apiVersion: etcd.etcd.io/v1alpha1
 kind: EtcdUser
 metadata:

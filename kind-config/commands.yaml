@@ -1,6 +1,6 @@
 # Fault injection commands for `scenarios run --world kube --commands FILE` on Kind. They run on the host and inject
 # faults that the Kubernetes API cannot. Each value is an sh command line; the keys and variables are documented
-# in scenarios/README.md. Kind nodes are containers, so the host needs only docker.
+# in docs/harness/real-clusters.md. Kind nodes are containers, so the host needs only docker.
 
 kill: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGKILL "$CONTAINER_ID"
 pause: docker exec "$NODE" ctr --namespace k8s.io tasks kill --signal SIGSTOP "$CONTAINER_ID"

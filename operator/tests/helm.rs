@@ -193,7 +193,7 @@ fn global_pull_secrets_are_added_to_those_of_the_chart() {
 /// Helm 4 applies `crds/` server-side, which conflicts with CRDs that an operator has written.
 #[test]
 fn documented_installs_leave_the_crds_to_the_operator() {
-    let page = read_config_file("../docs/operator.md");
+    let page = read_config_file("../docs/operator/install.md");
     let installs: Vec<_> = page.lines().filter(|it| it.contains("helm install ")).collect();
     assert!(!installs.is_empty());
     for line in installs {
