@@ -331,16 +331,21 @@ impl AgentContext {
     }
 }
 
+type AgentResult = Result<Option<SuccessMessage>, AgentError>;
+
 impl Agent {
     /// Runs the agent to completion. The log archiver has no result, and returns `None` when it is stopped.
     pub async fn run(&self, context: &AgentContext) -> Result<Option<AgentOutcome>, AgentError> {
         Ok(self.run_subcommand(context).await?.map(|it| it.done))
     }
 
-    async fn run_subcommand(
-        &self,
-        context: &AgentContext,
-    ) -> Result<Option<SuccessMessage>, AgentError> {
+    /// Erases the future's type, so that the agents are compiled here once, and not again in each calling crate.
+    #[inline(never)]
+    fn run_subcommand<'a>(&'a self, context: &'a AgentContext) -> BoxFuture<'a, AgentResult> {
+        Box::pin(self.dispatch(context))
+    }
+
+    async fn dispatch(&self, context: &AgentContext) -> AgentResult {
         Ok(Some(match self {
             Self::Backup(job) => backup::run_backup(job, context).await?.into(),
             Self::Fetch(job) => fetch::run_fetch(job, context).await?,

@@ -26,6 +26,7 @@ mod watches;
 use std::{
     collections::BTreeMap,
     future::Future,
+    pin::Pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -177,6 +178,22 @@ pub async fn run(
     options: Options,
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
+    run_boxed(backend, options, Box::pin(shutdown)).await;
+}
+
+/// Erases the future's type, so that the controller is compiled here once, and not again in each calling crate.
+#[inline(never)]
+fn run_boxed(
+    backend: Backend,
+    options: Options,
+    shutdown: Shutdown,
+) -> crate::backend::BoxFuture<'static, ()> {
+    Box::pin(run_until(backend, options, shutdown))
+}
+
+type Shutdown = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
+
+async fn run_until(backend: Backend, options: Options, shutdown: Shutdown) {
     let shutdown = shutdown.shared();
     for place in options.split_by_namespace() {
         tokio::select! {
