@@ -66,6 +66,9 @@ impl ServerCertVerifier for StoreCertVerifier {
         if parsed.validity().not_after.timestamp() < now {
             return Err(CertificateError::Expired.into());
         }
+        if now < parsed.validity().not_before.timestamp() {
+            return Err(CertificateError::NotValidYet.into());
+        }
         verify_server_name(&ParsedCertificate::try_from(cert)?, name)?;
         Ok(ServerCertVerified::assertion())
     }

@@ -129,3 +129,14 @@ async fn self_signed_store_certificate_is_trusted_if_in_ca_crt() {
     let refused = get_host("127.0.0.1").await.unwrap_err();
     assert!(refused.contains("not valid for name"), "{refused}");
 }
+
+#[tokio::test]
+async fn a_pinned_certificate_is_rejected_before_it_becomes_valid() {
+    let mut params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
+    params.not_before = rcgen::date_time_ymd(4000, 1, 1);
+    let key = KeyPair::generate().expect("a key");
+    let store = (params.self_signed(&key).expect("a certificate"), key);
+    let url = format!("https://localhost:{}/", spawn_tls_store(&store).await);
+    let error = get_with_ca(&url, Some(store.0.pem().as_bytes())).await.expect_err("too early");
+    assert!(error.contains("NotValidYet"), "{error}");
+}
