@@ -125,6 +125,11 @@ fn fence_by_member_id_does_not_apply_to_a_replacement() {
     assert_eq!((stopped_config_files(&first), &second.action), (vec![], &None));
     let told = second.waiting.expect("a reason").to_string();
     assert!(told.contains("it has been replaced by a member with another ID"), "{told}");
+    desired.fenced = vec!["demo-1/xyz".to_owned()];
+    let (first, second) = plan_twice(&desired, &mut observed);
+    assert_eq!(stopped_config_files(&first), [""; 0]);
+    let message = second.waiting.expect("a reason").to_string();
+    assert!(message.contains("not a hexadecimal member ID"), "{message}");
 }
 
 #[test]

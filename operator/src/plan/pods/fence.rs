@@ -78,6 +78,9 @@ fn find_fenceable<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Mem
     let (ordinal, id) = parse_entry(cluster.desired, name);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member")?;
+    if id == Some(INVALID_MEMBER_ID) {
+        return Err("the text after `/` is not a hexadecimal member ID".to_owned());
+    }
     if id.is_some_and(|id| id != member.id) {
         return Err("it has been replaced by a member with another ID".to_owned());
     }
@@ -154,10 +157,13 @@ fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
     names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
 }
 
+/// Raft never assigns this ID, so an entry with a malformed ID matches no member.
+const INVALID_MEMBER_ID: u64 = 0;
+
 /// Parses an annotation entry into an ordinal and a member ID: `demo-1` or `1`, optionally followed by `/ID` to exclude
 /// a later replacement.
 fn parse_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
     let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
-    (ordinal, id.map(|id| parse_member_id(id).unwrap_or_default()))
+    (ordinal, id.map(|id| parse_member_id(id).unwrap_or(INVALID_MEMBER_ID)))
 }
