@@ -122,7 +122,7 @@ impl User {
             return Ok(None);
         };
         let now = self.cluster_id(&name).await?;
-        Ok((now == id).then(|| format!("the cluster ID is still {id}")))
+        Ok((now == id || now.is_empty()).then(|| format!("no cluster ID has replaced {id} yet")))
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {
