@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::results::RESULTS_FILE;
+pub const RESULTS_FILE: &str = "mutants.json";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -1,4 +1,4 @@
-//! Mutation testing with one build for all mutants. `docs/mutation-testing.md` describes the method.
+//! Mutation testing with one build for all mutants. `docs/reference/test-results.md` describes the method.
 
 mod error;
 mod guards;
@@ -16,8 +16,8 @@ use std::{
 use clap::Parser;
 
 use crate::{
-    error::Error,
-    results::{RESULTS_FILE, Results},
+    error::{Error, RESULTS_FILE},
+    results::Results,
     stage::Limits,
 };
 

@@ -9,9 +9,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{error::Error, instrument::Mutant};
-
-pub const RESULTS_FILE: &str = "mutants.json";
+use crate::{
+    error::{Error, RESULTS_FILE},
+    instrument::Mutant,
+};
 
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Results {
