@@ -89,6 +89,25 @@ fn operator_modules_follow_the_layer_diagram() {
     assert_layering("operator");
 }
 
+/// The operator talks to its agents only through the pods that it creates.
+#[test]
+fn the_operator_uses_only_the_protocol_of_its_agents() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../operator/src");
+    let exempt = ["agent", "main.rs", "compat.rs"].map(|name| folder.join(name));
+    let mut uses = 0;
+    for file in source_files(&folder) {
+        if exempt.iter().any(|it| file.starts_with(it)) || file.ends_with("tests.rs") {
+            continue;
+        }
+        let code = fs::read_to_string(&file).expect("a source file");
+        for rest in code.split("#[cfg(test)]").next().unwrap_or_default().split("agent::").skip(1) {
+            assert_eq!(first_word(rest), "protocol", "{}", file.display());
+            uses += 1;
+        }
+    }
+    assert!(uses > 5, "{uses}");
+}
+
 #[test]
 fn scenarios_modules_follow_the_layer_diagram() {
     assert_layering("scenarios");

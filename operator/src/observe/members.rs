@@ -14,7 +14,7 @@ use super::{
     status_request::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
 };
 use crate::{
-    agent::SAVED_REVISION_METRIC,
+    agent::protocol::SAVED_REVISION_METRIC,
     backend::{Dial, http_get::parse_metric},
     cluster::identity::{ClusterIdentity, METRICS_PORT},
     etcd::{DatabaseStatus, MemberReport},

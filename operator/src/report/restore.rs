@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::truncate_to_seconds;
 use crate::{
-    agent::SuccessMessage,
+    agent::protocol::SuccessMessage,
     api::{RestorePhase, RestoreStatus},
     observe::{AgentState, Observed},
     plan::{Plan, Waiting, is_reverting, restore::request},

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::{member_object_metadata, owned_metadata};
 use crate::{
-    agent::{CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, SERVER_NAME_ENV_VAR},
+    agent::protocol::{CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, SERVER_NAME_ENV_VAR},
     api::{EtcdUser, IssuerReference, TlsMode},
     cluster::{
         desired::{Desired, PeerListeners},

@@ -15,7 +15,7 @@ use kube::ResourceExt;
 
 use super::{SCHEDULED_ANNOTATION, predates_cluster};
 use crate::{
-    agent::{AgentOutcome, split_reason},
+    agent::protocol::{AgentOutcome, split_reason},
     api::{
         BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store,
         legacy_messages,

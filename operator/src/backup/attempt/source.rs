@@ -4,7 +4,7 @@
 
 use super::ObservedBackup;
 use crate::{
-    agent::NO_AGENT_IMAGE_MESSAGE,
+    agent::protocol::NO_AGENT_IMAGE_MESSAGE,
     api::{BackupWaitReason, EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store},
 };
 

@@ -6,7 +6,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use crate::{
-    agent::LATEST_TARGET,
+    agent::protocol::LATEST_TARGET,
     api::{Compression, EtcdBackup, EtcdCluster, restore_target::TARGET_PREFIX},
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
     observe::BEFORE_RESTORE_ANNOTATION,

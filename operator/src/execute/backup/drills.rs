@@ -12,7 +12,7 @@ use serde_json::Value;
 use tracing::info;
 
 use crate::{
-    agent::MISSING_IDENTITY_MESSAGE,
+    agent::protocol::MISSING_IDENTITY_MESSAGE,
     api::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode, version::EtcdVersion,

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod}
 use kube::ResourceExt;
 
 use crate::{
-    agent::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
+    agent::protocol::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::POD_HASH_ANNOTATION},
 };

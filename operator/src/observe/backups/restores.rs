@@ -12,7 +12,7 @@ use super::{
     skip_backup::may_skip_backup,
 };
 use crate::{
-    agent::{
+    agent::protocol::{
         CERTIFICATES_REQUIRED_MESSAGE, LATEST_BACKUP, LATEST_TARGET, MISSING_IDENTITY_MESSAGE,
         NO_AGENT_IMAGE_MESSAGE,
     },

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{BackupReason, Plan, Task, Waiting, is_window_closed, restore::lost_data};
 use crate::{
-    agent::LATEST_TARGET,
+    agent::protocol::LATEST_TARGET,
     backup::{DrillStep, due_backup, plan_drill},
     observe::{BackupsView, Membership, Observed, PreRestoreBackup, RestoreView},
     validate::Desired,

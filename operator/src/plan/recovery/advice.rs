@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::quorum_loss::LearnerCopy;
 use crate::{
-    agent::LATEST_TARGET,
+    agent::protocol::LATEST_TARGET,
     cluster::identity::{
         ClusterIdentity, DATA_MOUNT, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir,
     },

@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{InitialCluster, Plan, SeedStep, Waiting, bootstrap, first_pod_problem};
 use crate::{
-    agent::AgentOutcome,
+    agent::protocol::AgentOutcome,
     api::{RestorePhase, legacy_messages},
     cluster::desired::RestoreSource,
     k8s::quantity,

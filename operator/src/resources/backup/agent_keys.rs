@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::agent_template::AGENT_CONTAINER;
 use crate::{
-    agent::KEYS_MOUNT,
+    agent::protocol::KEYS_MOUNT,
     api::{BackupOptions, SecretReference},
     resources::pod::push_to_array,
 };

@@ -18,7 +18,7 @@ use super::{
     workload_identity::with_workload_identity,
 };
 use crate::{
-    agent::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
+    agent::protocol::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
     api::{
         EtcdBackup, PodTemplate, STORE_CA_FILE, STORE_CA_KEY, Store, restore_target::TARGET_PREFIX,
     },
