@@ -69,10 +69,10 @@ fn object_kinds(objects: &[Value]) -> Vec<&str> {
     objects.iter().filter_map(|it| it["kind"].as_str()).collect()
 }
 
-/// Returns the commands in `docs/operator.md` that begin with `start`.
+/// Returns the commands in `docs/operator/install.md` that begin with `start`.
 fn documented_commands(start: &str) -> Vec<String> {
-    let page = read_file(&repository_root().join("docs/operator.md"));
-    let lines = page.lines().map(|line| line.trim_start_matches("$ "));
+    let page = read_file(&repository_root().join("docs/operator/install.md"));
+    let lines = page.lines().map(|line| line.trim_start().trim_start_matches("$ "));
     let words = lines.flat_map(|line| line.split('`'));
     let commands = words.filter(|it| it.starts_with(start));
     commands.map(|it| it.split(" #").next().unwrap_or(it).trim().to_owned()).collect()

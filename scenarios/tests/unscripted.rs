@@ -34,7 +34,7 @@ fn run_scenario_text(text: &str, options: &[&str]) -> Value {
 
 #[test]
 fn the_example_in_the_manual_passes() {
-    let page = read_workspace_file("docs/search.md");
+    let page = read_workspace_file("docs/harness/search.md");
     let example = page.split("```").find(|block| block.starts_with("\nunscripted\n"));
     let report = run_scenario_text(example.expect("an example"), &["--strict"]);
     assert_eq!(report["verdict"], "pass", "{report}");
@@ -93,9 +93,9 @@ fn the_track_record_lists_exactly_the_known_failures() {
         .map(|file| Path::new("report/found").join(file.expect("a file").file_name()))
         .filter(|path| read_workspace_file(&path.to_string_lossy()).contains("\nknown to fail: "))
         .collect();
-    let page = read_workspace_file("docs/track-record.md");
+    let page = read_workspace_file("docs/reference/test-results.md");
     let (_, open) = page.split_once("\n## Open failures\n").expect("the section");
-    let links = open.split("](../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+    let links = open.split("](../../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
     let listed: BTreeSet<PathBuf> =
         links.filter(|link| link.ends_with(".scenario")).map(PathBuf::from).collect();
     assert_eq!(listed, known);

@@ -67,7 +67,7 @@ pub fn render_markdown(scores: &[BugScore], planted: usize, command: &str) -> St
     let mut page = format!(
         "# Score card\n\nThis page shows how well the harness detects known bugs (mutation \
          testing). Each row is the operator with one planted bug \
-         ([`chaos/src/mutants/table.rs`](src/planted/table.rs)). *walk*: whether scaling 1→3→5→3→1 without \
+         ([`chaos/src/mutants/table.rs`](../chaos/src/mutants/table.rs)). *walk*: whether scaling 1→3→5→3→1 without \
          faults detects it. *seeds*: generated scenarios run, starting at seed 1, until one \
          fails that the unmodified operator passes; otherwise the scenario in [`files`](files) \
          that detects it. *size*: lines and faults in the smallest failing scenario. *seconds*: \

@@ -1,14 +1,21 @@
-//! Looks up sections of the troubleshooting guide by condition reason or alert name.
+//! Looks up runbook sections by condition reason or alert name.
 
 use crate::PluginError;
 pub use crate::compat::manual::*;
 
-/// The troubleshooting guide of this release, embedded so that it works offline.
-const TROUBLESHOOTING_GUIDE: &str = include_str!("../../../docs/troubleshooting.md");
+/// The file name and text of each runbook, embedded so that they work offline.
+const RUNBOOKS: [(&str, &str); 5] = [
+    ("by-alert.md", include_str!("../../../docs/runbooks/by-alert.md")),
+    ("database-full.md", include_str!("../../../docs/runbooks/database-full.md")),
+    ("deleted-cluster.md", include_str!("../../../docs/runbooks/deleted-cluster.md")),
+    ("not-ready.md", include_str!("../../../docs/runbooks/not-ready.md")),
+    ("quorum-loss.md", include_str!("../../../docs/runbooks/quorum-loss.md")),
+];
 
-const DOCS_URL: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/");
+/// Empty unless this is a release build.
+const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
-/// Returns the troubleshooting section for a condition reason or alert name, ignoring case.
+/// Returns the runbook section for a condition reason or alert name, ignoring case.
 ///
 /// # Errors
 /// Fails if no section matches. The error lists the known names.
@@ -25,35 +32,43 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     })
 }
 
-/// Rewrites a section's relative links as absolute URLs, so that they work from a terminal.
+/// Rewrites a section's relative links so that they work from a terminal: as URLs in a release build, and otherwise as
+/// paths in the repository.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
-    let (mut text, mut parts) = (String::new(), section.split("]("));
-    text.extend(parts.next());
+    let root =
+        if REPOSITORY.is_empty() { String::new() } else { format!("{REPOSITORY}/blob/main/") };
+    let (page, _) =
+        RUNBOOKS.iter().find(|(_, text)| text.contains(section)).unwrap_or(&RUNBOOKS[0]);
+    let mut parts = section.split("](");
+    let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        text.push_str("](");
-        if !part.starts_with("http") {
-            text.push_str(DOCS_URL);
-            text.push_str(if part.starts_with('#') { "troubleshooting.md" } else { "" });
-        }
-        text.push_str(part);
+        text += &if part.starts_with("http") {
+            format!("]({part}")
+        } else if let Some(path) = part.strip_prefix("../../") {
+            format!("]({root}{path}")
+        } else if let Some(path) = part.strip_prefix("../") {
+            format!("]({root}docs/{path}")
+        } else {
+            format!("]({root}docs/runbooks/{}{part}", if part.starts_with('#') { page } else { "" })
+        };
     }
     text
 }
 
-/// Whether the troubleshooting guide has a section for this reason or alert.
+/// Whether a runbook has a section for this reason or alert.
 #[must_use]
 pub fn has_section(name: &str) -> bool {
     sections().any(|text| section_keywords(text).any(|it| it == name))
 }
 
 fn sections() -> impl Iterator<Item = &'static str> {
-    TROUBLESHOOTING_GUIDE.split("\n## ").skip(1).map(str::trim_end)
+    RUNBOOKS.into_iter().flat_map(|(_, text)| text.split("\n## ").skip(1)).map(str::trim_end)
 }
 
-/// Returns the reasons and alert names in a section's "Told as" paragraph.
+/// Returns the reasons and alert names in a section's "Reasons and alerts" paragraph.
 fn section_keywords(section: &'static str) -> impl Iterator<Item = &'static str> {
-    let paragraph = section.split_once("\n\nTold as ").map_or("", |(_, rest)| rest);
+    let paragraph = section.split_once("\n\nReasons and alerts: ").map_or("", |(_, rest)| rest);
     let paragraph = paragraph.split("\n\n").next().unwrap_or_default();
     paragraph.split('`').skip(1).step_by(2)
 }
@@ -65,15 +80,20 @@ mod tests {
     #[test]
     fn a_reason_and_an_alert_have_their_section() {
         let by_reason = find_section("QuorumLost").expect("a section");
-        assert!(by_reason.starts_with("No leader, quorum lost"), "{by_reason}");
+        assert!(by_reason.starts_with("Quorum is lost"), "{by_reason}");
         assert_eq!(find_section("etcdquorumlost").expect("a section"), by_reason);
     }
 
     #[test]
-    fn relative_links_become_absolute() {
-        let text = with_absolute_links("see [a](a.md#b), [c](#c) and [d](https://d)");
-        let (a, c) = (format!("{DOCS_URL}a.md#b"), format!("{DOCS_URL}troubleshooting.md#c"));
-        assert_eq!(text, format!("see [a]({a}), [c]({c}) and [d](https://d)"));
+    fn every_rewritten_link_names_a_file_of_the_repository() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let text: String = sections().map(with_absolute_links).collect();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+        let files: Vec<&str> = links.filter(|link| !link.starts_with("http")).collect();
+        assert!(files.len() > 10, "{files:?}");
+        for file in files {
+            assert!(root.join(file).is_file(), "{file}");
+        }
     }
 
     #[test]

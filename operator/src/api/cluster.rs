@@ -79,8 +79,8 @@ pub struct EtcdClusterSpec {
     #[schemars(range(min = 0, max = 9))]
     pub size: u32,
 
-    /// Version of etcd, for example 3.6.17. It may be changed to any patch release, and to the next or the
-    /// previous minor release; members are then restarted one at a time.
+    /// Version of etcd, for example 3.6.17. It may be changed to any supported patch release, and to the next or
+    /// the previous minor release; members are then restarted one at a time.
     #[serde(default = "default_version")]
     #[schemars(length(max = 32))]
     pub version: String,

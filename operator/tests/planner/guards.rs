@@ -1,4 +1,4 @@
-//! One test for each guard of the planner whose mutant no other test caught. See `docs/mutation-testing.md`.
+//! One test for each guard of the planner whose mutant no other test caught. See `docs/reference/test-results.md`.
 
 use operator::{
     api::TlsMode,

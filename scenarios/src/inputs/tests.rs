@@ -1,4 +1,4 @@
-//! Checks that the input table matches the CRD and `docs/reference.md`.
+//! Checks that the input table matches the CRD and `docs/reference/api.md`.
 
 use chaos::json_path::is_within;
 use serde_json::{Value, json};
@@ -67,7 +67,7 @@ fn every_row_and_exemption_is_a_crd_field() {
 
 #[test]
 fn every_documented_annotation_has_a_row() {
-    let page = include_str!("../../../docs/reference.md");
+    let page = include_str!("../../../docs/reference/api.md");
     let section = page.split("## Annotations of an EtcdCluster").nth(1).expect("the section");
     let rows = section.lines().take_while(|line| !line.starts_with("## "));
     let mut documented: Vec<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
