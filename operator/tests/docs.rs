@@ -1,4 +1,4 @@
-//! Tests that documentation links resolve, and that every alert and condition reason has a troubleshooting section.
+//! Tests that documentation links resolve, and that every alert and condition reason has a runbook section.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,9 +8,6 @@ use std::{
 
 use serde_json::Value;
 
-const TROUBLESHOOTING_URL: &str =
-    "https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#";
-
 fn repository_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
@@ -19,20 +16,25 @@ fn read_file(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns the paths of the user-facing Markdown pages.
-fn markdown_pages() -> Vec<PathBuf> {
-    let of = |folder: &str| fs::read_dir(repository_root().join(folder)).expect("a folder");
-    let files = ["docs", "examples"].into_iter().flat_map(of);
+/// Returns the Markdown pages directly in `folder`.
+fn pages_in(folder: &str) -> Vec<PathBuf> {
+    let files = fs::read_dir(repository_root().join(folder)).expect("a folder");
     let files = files.map(|file| file.expect("a file").path());
-    let pages = files.filter(|path| path.extension().is_some_and(|it| it == "md"));
-    let tops =
-        ["README.md", "SECURITY.md", "CHANGELOG.md"].map(|name| repository_root().join(name));
-    pages.chain(tops).collect()
+    files.filter(|path| path.extension().is_some_and(|it| it == "md")).collect()
+}
+
+fn manual_pages() -> Vec<PathBuf> {
+    ["docs/harness", "docs/operator", "docs/runbooks", "docs/reference"].map(pages_in).concat()
+}
+
+fn markdown_pages() -> Vec<PathBuf> {
+    let others = [".", "docs", "examples", "scenarios", "model", "benches"].map(pages_in);
+    [manual_pages(), others.concat()].concat()
 }
 
 /// Strips fenced code blocks, where `#` starts a comment and not a heading.
 fn strip_code_blocks(page: &str) -> String {
-    page.split("\n```").step_by(2).collect::<Vec<_>>().join("\n")
+    page.split("```").step_by(2).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the anchor that GitHub generates for a heading.
@@ -76,24 +78,50 @@ fn backticked_words(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.chars().all(char::is_alphanumeric))
 }
 
-/// Maps each reason and alert in the troubleshooting guide to its section's anchor.
-fn troubleshooting_anchors() -> BTreeMap<String, String> {
-    let page = read_file(&repository_root().join("docs/troubleshooting.md"));
-    let mut told = BTreeMap::new();
-    for section in page.split("\n## ").skip(1) {
-        let (heading, text) = section.split_once('\n').expect("a text");
-        let Some(names) = text.trim_start().strip_prefix("Told as ") else { continue };
-        for name in backticked_words(names.split("\n\n").next().unwrap_or_default()) {
-            let twice = told.insert(name.to_owned(), heading_anchor(heading));
-            assert_eq!(twice, None, "{name} is listed under two headings");
+#[test]
+fn the_readme_links_to_every_page() {
+    let readme = read_file(&repository_root().join("README.md"));
+    for page in manual_pages() {
+        let path = page.strip_prefix(repository_root()).expect("a page of this repository");
+        assert!(readme.contains(&format!("]({})", path.display())), "{}", path.display());
+    }
+}
+
+#[test]
+fn common_search_terms_are_in_headings() {
+    let text: String = manual_pages().iter().map(|it| strip_code_blocks(&read_file(it))).collect();
+    let headings: String = text.lines().filter(|line| line.starts_with('#')).collect();
+    let terms = "point-in-time recovery, pitr, rpo, rto, rolling update, rollback, failover, \
+        high availability, anti-affinity, mtls, air-gapped, split brain, network partition, \
+        maintenance window, quick start, leader election, linearizability, rbac, pvc, migration, \
+        poddisruptionbudget, retention, fencing, defragmentation, upgrade";
+    let missing = terms.split(", ").filter(|term| !headings.to_lowercase().contains(term));
+    assert_eq!(missing.collect::<Vec<_>>(), [""; 0]);
+}
+
+/// Maps each reason and alert in the runbooks to the link to its section.
+fn runbook_links() -> BTreeMap<String, String> {
+    let mut links = BTreeMap::new();
+    for page in pages_in("docs/runbooks") {
+        let file = page.file_name().expect("a name").to_string_lossy();
+        for section in read_file(&page).split("\n## ").skip(1) {
+            let (heading, text) = section.split_once('\n').expect("a text");
+            let Some(names) = text.trim_start().strip_prefix("Reasons and alerts: ") else {
+                continue;
+            };
+            let link = format!("docs/runbooks/{file}#{}", heading_anchor(heading));
+            for name in backticked_words(names.split("\n\n").next().unwrap_or_default()) {
+                let twice = links.insert(name.to_owned(), link.clone());
+                assert_eq!(twice, None, "{name} is listed under two headings");
+            }
         }
     }
-    told
+    links
 }
 
 #[test]
 fn every_alert_links_to_its_runbook_section() {
-    let told = troubleshooting_anchors();
+    let links = runbook_links();
     for file in ["alerts.yaml", "etcd-alerts.yaml"] {
         for document in
             read_file(&repository_root().join("kind-config").join(file)).split("\n---\n")
@@ -102,9 +130,8 @@ fn every_alert_links_to_its_runbook_section() {
             let groups = object["spec"]["groups"].as_array().into_iter().flatten();
             for rule in groups.flat_map(|group| group["rules"].as_array().expect("rules")) {
                 let name = rule["alert"].as_str().expect("a name");
-                let heading = told.get(name).unwrap_or_else(|| panic!("{name} has no heading"));
-                let wanted = format!("{TROUBLESHOOTING_URL}{heading}");
-                assert_eq!(rule["annotations"]["runbook_url"], wanted, "{name}");
+                let link = links.get(name).unwrap_or_else(|| panic!("{name} has no runbook"));
+                assert_eq!(rule["annotations"]["runbook_url"], *link, "{name}");
             }
         }
     }
@@ -112,7 +139,7 @@ fn every_alert_links_to_its_runbook_section() {
 
 #[test]
 fn every_reason_of_a_condition_has_a_heading() {
-    let page = read_file(&repository_root().join("docs/reference.md"));
+    let page = read_file(&repository_root().join("docs/reference/conditions-and-events.md"));
     let (_, conditions) = page.split_once("\n## Conditions\n").expect("the section");
     let (conditions, _) = conditions.split_once("\n## Events\n").expect("its end");
     let (_, users) = page.split_once("| reason why an EtcdUser").expect("the table");
@@ -124,17 +151,23 @@ fn every_reason_of_a_condition_has_a_heading() {
         _ => None,
     });
     let of_users = users.lines().filter_map(|line| line.split(" | ").next());
-    let told = troubleshooting_anchors();
+    let links = runbook_links();
     let reasons: BTreeSet<&str> =
         of_conditions.chain(of_users).flat_map(backticked_words).collect();
     assert!(reasons.len() > 40, "{reasons:?}");
     // Condition types, and reasons that do not indicate a problem.
     let fine = [
-        ["Degraded", "Ready", "UpToDate", "AllHealthy"],
-        ["QuorumHealthy", "Starting", "Valid", "Fresh"],
+        "Degraded",
+        "Ready",
+        "UpToDate",
+        "AllHealthy",
+        "QuorumHealthy",
+        "Starting",
+        "Valid",
+        "Fresh",
+        "Continuous",
     ];
-    let fine = fine.concat();
-    let without = |reason: &&str| !fine.contains(reason) && !told.contains_key(*reason);
+    let without = |reason: &&str| !fine.contains(reason) && !links.contains_key(*reason);
     let without: Vec<&str> = reasons.into_iter().filter(without).collect();
     assert_eq!(without, [""; 0]);
 }

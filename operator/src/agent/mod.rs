@@ -54,8 +54,7 @@ pub use protocol::{
 };
 pub(crate) use protocol::{
     CA_ENV_VAR, CERTIFICATES_REQUIRED_MESSAGE, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR,
-    LATEST_TARGET, NO_AGENT_IMAGE_MESSAGE, SAVED_REVISION_METRIC, SERVER_NAME_ENV_VAR,
-    SuccessMessage, split_reason,
+    LATEST_TARGET, SAVED_REVISION_METRIC, SERVER_NAME_ENV_VAR, SuccessMessage,
 };
 pub use proxy::{InvalidProxy, proxy_variables};
 pub use retention::{RetainedBackups, retained_backups};
