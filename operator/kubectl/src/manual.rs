@@ -14,6 +14,7 @@ const RUNBOOKS: [(&str, &str); 5] = [
 
 /// Empty unless this is a release build.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Returns the runbook section for a condition reason or alert name, ignoring case.
 ///
@@ -36,8 +37,11 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
 /// paths in the repository.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
-    let root =
-        if REPOSITORY.is_empty() { String::new() } else { format!("{REPOSITORY}/blob/main/") };
+    let root = if REPOSITORY.is_empty() {
+        String::new()
+    } else {
+        format!("{REPOSITORY}/blob/v{VERSION}/")
+    };
     let (page, _) =
         RUNBOOKS.iter().find(|(_, text)| text.contains(section)).unwrap_or(&RUNBOOKS[0]);
     let mut parts = section.split("](");

@@ -186,13 +186,16 @@ fn involved_object_name(event: &Event) -> &str {
 
 /// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
 pub(crate) fn belongs_to_cluster(object: &str, cluster: &str) -> bool {
-    let is_member = |name: &str| {
-        let ordinal = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
-        ordinal.is_some_and(|it| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit()))
+    let is_pod = |name: &str| {
+        let rest = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
+        rest.is_some_and(|rest| {
+            let ordinal = rest.trim_start_matches("drill-").trim_end_matches("-seed");
+            ordinal.parse::<u32>().is_ok() || ["restore", "follow"].contains(&rest)
+        })
     };
     // PVCs are named `data-UID-CLUSTER-ORDINAL`.
     let pvc = object.strip_prefix("data-").and_then(|it| it.split_once('-'));
-    object == cluster || is_member(object) || pvc.is_some_and(|(_, member)| is_member(member))
+    object == cluster || is_pod(object) || pvc.is_some_and(|(_, member)| is_pod(member))
 }
 
 fn event_timestamp(event: &Event) -> Option<Timestamp> {
@@ -206,7 +209,9 @@ mod tests {
 
     #[test]
     fn objects_of_a_cluster_with_a_longer_name_are_excluded() {
-        for own in ["demo", "demo-0", "demo-12", "data-5f1c-demo-0"] {
+        for own in
+            ["demo", "demo-12", "demo-0-seed", "demo-drill-0", "demo-follow", "data-5f1c-demo-0"]
+        {
             assert!(belongs_to_cluster(own, "demo"), "{own}");
         }
         for other in ["demo-other", "demo-other-0", "demo-2-0", "data-5f1c-demo-other-0"] {
