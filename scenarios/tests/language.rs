@@ -156,7 +156,7 @@ fn a_story_that_cannot_be_is_refused() {
         ),
         (
             "create the cluster\nallow more pods again",
-            "add `allow no more pods than the cluster has members` first",
+            "add `set a pod quota equal to the cluster size` first",
         ),
         (
             "create the cluster\nexpect the EtcdBackup names \"quota\" within 1s",
@@ -406,14 +406,14 @@ proptest! {
 #[test]
 fn what_other_peoples_tools_do_reads_as_it_prints() {
     let words = [
-        "copy the EtcdBackups back without their status",
-        "apply a manifest with a mistake by force",
-        "allow no more pods than the cluster has members",
-        "allow more pods again",
-        "lead clients to the pods by a label of their own",
+        "recreate the EtcdBackups without their status",
+        "force-apply an invalid manifest",
+        "set a pod quota equal to the cluster size",
+        "remove the pod quota",
+        "expose the pods through a custom Service",
     ];
-    let last = ["delete the cluster", "create the cluster again from its manifest"];
-    let expected = "expect the EtcdBackup names \"quota\" within 5s";
+    let last = ["delete the cluster", "recreate the cluster from its manifest"];
+    let expected = "expect the EtcdBackup mentions \"quota\" within 5s";
     let lines = ["create the cluster", "back up the cluster", expected].into_iter();
     let lines = lines.chain(words).chain(last);
     let mut text = "cluster demo: size 3, version 3.5.21\n\nstep \"one\"\n".to_owned();
@@ -430,11 +430,11 @@ fn every_edit_by_hand_and_the_word_read_as_they_print() {
         "delete the ConfigMap by hand",
         "empty the ConfigMap by hand",
         "delete the Services by hand",
-        "delete the disruption budget by hand",
-        "give the word that the status asks for",
-        "note the word that the status asks for",
-        "apply the first manifest by force",
-        "delete all volume claims",
+        "delete the PodDisruptionBudget by hand",
+        "approve the pending request",
+        "save the approval command",
+        "force-apply the original manifest",
+        "delete all PVCs",
         "a ConfigMap named demo-config exists",
         "create a second cluster of size 2",
     ];
@@ -466,8 +466,8 @@ fn what_people_write_is_read_as_what_they_mean() {
 #[test]
 fn an_unknown_first_word_is_answered_by_its_meaning_and_in_few_lines() {
     for (typed, answer) in [
-        ("partition the leader", "cut off MEMBER for DURATION"),
-        ("in 5s: isolate the leader", "cut off MEMBER for DURATION"),
+        ("partition the leader", "partition MEMBER for DURATION"),
+        ("in 5s: isolate the leader", "partition MEMBER for DURATION"),
         ("after 5s: kill the leader", "in DURATION: FAULT"),
         ("repeat 20 times", "every DURATION, TIMES times: FAULT"),
         ("- kill the leader", "remove `-`"),

@@ -421,7 +421,7 @@ fn a_fault_that_has_tested_nothing_is_told_with_why() {
         untested(" in 30s: kill the leader\n take the API server away for 4h\n heal everything"),
         [
             "never triggered because `heal everything` cancelled it: `in 30s: kill the leader`",
-            "had no time to take effect because `heal everything` followed immediately: `take the API server away for 4h`",
+            "had no time to take effect because `heal everything` followed immediately: `stop the API server for 4h`",
         ]
     );
     let nobody = "was not followed by an expectation or a wait: `kill the leader`";

@@ -19,7 +19,7 @@ pub use self::{
     template::Template,
 };
 
-/// Describes how to create, change and read the clusters of one operator. `docs/any-operator.md` documents each key.
+/// Describes how to create, change and read the clusters of one operator. See `docs/harness/other-operators.md`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Adapter {

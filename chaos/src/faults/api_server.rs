@@ -32,7 +32,8 @@ const API_SERVER_DEFAULTS: FaultDefinition =
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
-        words: "take the API server away for <duration>",
+        words: "stop the API server for <duration>",
+        older_words: Some("take the API server away for <duration>"),
         cause: "an upgrade of the control plane with a single API server",
         begin: |it| it.world.stop_api_server(it),
         ..API_SERVER_DEFAULTS
@@ -60,14 +61,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server refuse writes for <duration>",
+        words: "let the API server reject writes for <duration>",
+        older_words: Some("let the API server refuse writes for <duration>"),
         cause: "Kubernetes' own etcd is out of space: all writes of the operator and of simulated \
              controllers are rejected",
         begin: |it| ready_future(reject_writes(it, Outage::Storage)),
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server refuse some writes for <duration>",
+        words: "let the API server reject some writes for <duration>",
+        older_words: Some("let the API server refuse some writes for <duration>"),
         cause: "one of two API servers cannot write: every second write of the operator is rejected",
         begin: |it| {
             ready_future(intercept(it, |call, odd| {
@@ -78,14 +81,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     // Lease writes still succeed, so the operator stays the leader and keeps retrying.
     FaultDefinition {
-        words: "let a webhook refuse writes for <duration>",
+        words: "let a webhook reject writes for <duration>",
+        older_words: Some("let a webhook refuse writes for <duration>"),
         cause: "an admission webhook is down: writes of simulated controllers and of the operator \
              are rejected, except to its Lease",
         begin: |it| ready_future(reject_writes(it, Outage::Webhook)),
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
-        words: "let the API server see conflicts for <duration>",
+        words: "let the API server return conflicts for <duration>",
+        older_words: Some("let the API server see conflicts for <duration>"),
         cause: "another client writes the same objects: every second write of the operator conflicts",
         begin: |it| {
             ready_future(intercept(it, |call, odd| {
@@ -107,7 +112,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
-        words: "lose answers of the API server for <duration>",
+        words: "drop API server responses for <duration>",
+        older_words: Some("lose answers of the API server for <duration>"),
         cause: "a load balancer drops connections: every second write succeeds, but its response \
              is lost",
         begin: |it| {
@@ -117,7 +123,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     // Changes made in the meantime are delivered afterwards, or by a relist.
     FaultDefinition {
-        words: "silence the watches for <duration>",
+        words: "stall the watches for <duration>",
+        older_words: Some("silence the watches for <duration>"),
         cause: "a lagging watch cache: the operator only sees the final state",
         begin: |it| ready_future(silence_watches(it)),
         ..API_SERVER_DEFAULTS

@@ -30,26 +30,30 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..INFRASTRUCTURE_DEFAULTS
     },
     FaultDefinition {
-        words: "take the image registry away for <duration>",
+        words: "stop the image registry for <duration>",
+        older_words: Some("take the image registry away for <duration>"),
         cause: "a registry outage or pull rate limit",
         begin: |it| ready_future(disable_registry(it)),
         ..INFRASTRUCTURE_DEFAULTS
     },
     FaultDefinition {
-        words: "take the store of backups away for <duration>",
+        words: "stop the backup store for <duration>",
+        older_words: Some("take the store of backups away for <duration>"),
         cause: "the backup store restarts, or temporarily rejects all requests",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.away))),
         ..INFRASTRUCTURE_DEFAULTS
     },
     // Every snapshot upload or download takes more than a minute.
     FaultDefinition {
-        words: "slow down the store of backups for <duration>",
+        words: "slow down the backup store for <duration>",
+        older_words: Some("slow down the store of backups for <duration>"),
         cause: "a very large database or a slow link: transferring a snapshot takes more than a minute",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.slow))),
         ..INFRASTRUCTURE_DEFAULTS
     },
     FaultDefinition {
-        words: "let a tool prune what is not in git for <duration>",
+        words: "let GitOps prune untracked objects for <duration>",
+        older_words: Some("let a tool prune what is not in git for <duration>"),
         cause: "Argo CD with `prune` and `selfHeal`, which tracks its resources by a label",
         is_expensive: true,
         begin: |it| ready_future(pruning::inject(it)),

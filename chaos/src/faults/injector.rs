@@ -55,7 +55,7 @@ impl FaultInjector {
         victim: Option<&FaultVictim>,
     ) -> WorldResult {
         let suffix = victim.map(|victim| format!(" ({victim})")).unwrap_or_default();
-        self.record_in_trace(format!("{fault}{suffix}"));
+        self.record_in_trace(format!("{fault:#}{suffix}"));
         let (scope, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
         let mut active = ActiveFault::new(&self.world, scope, victim, lasts.duration(), fault.call);
         active.delay = fault.delay.duration();
@@ -90,7 +90,7 @@ impl FaultInjector {
             |(it, active): &mut (Fault, Arc<ActiveFault>)| it == fault && active.victim == expected;
         let ended: Vec<_> = self.open.lock().extract_if(.., is_it).collect();
         for (fault, active) in ended {
-            self.record_in_trace(format!("over: {fault}"));
+            self.record_in_trace(format!("over: {fault:#}"));
             if fault.impairs_operator() {
                 *self.stale_until.lock() = self.world.clock().elapsed() + OPERATOR_RECOVERY_PERIOD;
             }

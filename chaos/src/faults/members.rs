@@ -20,25 +20,29 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "cut off <member> for <duration>",
+        words: "partition <member> for <duration>",
+        older_words: Some("cut off <member> for <duration>"),
         cause: "a network partition from a failed switch or overlay network",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "cut what reaches <member> for <duration>",
+        words: "drop traffic to <member> for <duration>",
+        older_words: Some("cut what reaches <member> for <duration>"),
         cause: "a firewall rule or an asymmetric route",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: false }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "cut what leaves <member> for <duration>",
+        words: "drop traffic from <member> for <duration>",
+        older_words: Some("cut what leaves <member> for <duration>"),
         cause: "a firewall rule or an asymmetric route, in the outbound direction",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: false, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "cut the link between <member> and <peer> for <duration>",
+        words: "partition <member> from <peer> for <duration>",
+        older_words: Some("cut the link between <member> and <peer> for <duration>"),
         cause: "a partial network partition: all other members still reach both",
         is_drawn: false,
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),

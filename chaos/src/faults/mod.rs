@@ -51,6 +51,8 @@ pub struct FaultDefinition {
     /// <call>` the operator call that triggers it, `<peer>` the other end of a link, and `<delay>` and `<factor>` its
     /// strength.
     pub words: &'static str,
+    /// The sentence's older wording, which still parses. The fault's name, and thus its random choices, derive from it.
+    pub older_words: Option<&'static str>,
     /// A description of the causes of this fault in real clusters.
     pub cause: &'static str,
     pub place: FaultLocation,
@@ -86,6 +88,7 @@ pub enum FaultLocation {
 
 const DEFAULT_DEFINITION: FaultDefinition = FaultDefinition {
     words: "",
+    older_words: None,
     cause: "",
     place: FaultLocation::Member,
     odds: 0.5,
@@ -109,12 +112,16 @@ fn ready_future(done: WorldResult) -> BoxFuture<'static, WorldResult> {
 }
 
 impl FaultDefinition {
-    /// Returns the name used in reports: the sentence without its target and duration.
+    /// Returns the name used in reports: the original sentence without its target and duration.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.words.replace("its <nth> <call>", "a call");
+        let name = self.original_words().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
+    }
+
+    fn original_words(&self) -> &'static str {
+        self.older_words.unwrap_or(self.words)
     }
 
     fn has_placeholder(&self, slot: &str) -> bool {
@@ -279,10 +286,13 @@ impl Fault {
     }
 }
 
+/// Prints the sentence. `{:#}` prints its original wording, which keeps the trace hashes of recorded runs valid.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
-        let text = self.definition.words.replace("<member>", &self.target.to_string());
+        let words =
+            if f.alternate() { self.definition.original_words() } else { self.definition.words };
+        let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());
         let text = text.replace("<delay>", &self.delay.to_string());

@@ -25,7 +25,8 @@ const NODE_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     // Nothing on the node responds.
     FaultDefinition {
-        words: "switch off the node of <member> for <duration>",
+        words: "power off the node of <member> for <duration>",
+        older_words: Some("switch off the node of <member> for <duration>"),
         cause: "a machine that loses power or is rebooted",
         begin: |it| it.world.power(it, Power::Off),
         ..NODE_DEFAULTS
@@ -38,7 +39,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..NODE_DEFAULTS
     },
     FaultDefinition {
-        words: "leave old files with <member> for <duration>",
+        words: "keep the mounted files of <member> stale for <duration>",
+        older_words: Some("leave old files with <member> for <duration>"),
         cause: "a kubelet whose watch of Secrets is stuck",
         begin: |it| it.world.power(it, Power::OldFiles),
         ..NODE_DEFAULTS
@@ -50,13 +52,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..NODE_DEFAULTS
     },
     FaultDefinition {
-        words: "close the node of <member> for <duration>",
+        words: "cordon the node of <member> for <duration>",
+        older_words: Some("close the node of <member> for <duration>"),
         cause: "`kubectl cordon`: a node pool upgrade cordons all nodes long before it drains them",
         begin: |it| Box::pin(cordon_node(it)),
         ..NODE_DEFAULTS
     },
     FaultDefinition {
-        words: "take away the node of <member> for <duration>",
+        words: "replace the node of <member> after <duration>",
+        older_words: Some("take away the node of <member> for <duration>"),
         cause: "a spot instance is reclaimed with its disks, and a replacement joins the same zone",
         odds: 0.15,
         destroys_data: true,
@@ -64,7 +68,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..NODE_DEFAULTS
     },
     FaultDefinition {
-        words: "remove the node of <member> for good",
+        words: "remove the node of <member> permanently",
+        older_words: Some("remove the node of <member> for good"),
         cause: "a hardware failure, or a node pool that scales down",
         odds: 0.15,
         destroys_data: true,

@@ -31,7 +31,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "delete the pod and the volume of <member>",
+        words: "delete the pod and the PVC of <member>",
+        older_words: Some("delete the pod and the volume of <member>"),
         cause: "a person who resets a member, or a local disk that is replaced",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
@@ -45,7 +46,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     // The PVC stays in Terminating while the pod uses it.
     FaultDefinition {
-        words: "delete the volume claim of <member>",
+        words: "delete the PVC of <member>",
+        older_words: Some("delete the volume claim of <member>"),
         cause: "`kubectl delete pvc` on a PVC that is in use: the deletion hangs with no visible \
              effect",
         odds: 0.15,
@@ -55,7 +57,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     // Removes the PVC's protection finalizer, so it disappears while the pod keeps running.
     FaultDefinition {
-        words: "force-delete the volume claim of <member>",
+        words: "force-delete the PVC of <member>",
+        older_words: Some("force-delete the volume claim of <member>"),
         cause: "a user removes the finalizer from a PVC that is stuck in Terminating",
         odds: 0.15,
         destroys_data: true,
@@ -69,7 +72,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "lose the data of <member>",
+        words: "wipe the data of <member>",
+        older_words: Some("lose the data of <member>"),
         cause: "a local disk that comes back empty",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),

@@ -32,14 +32,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
-        words: "lose an object in the store of backups",
+        words: "lose an object in the backup store",
+        older_words: Some("lose an object in the store of backups"),
         cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is \
              lost permanently",
         begin: |it| ready_future(remove_object(it).map(drop)),
         ..STORE_OBJECT_DEFAULTS
     },
     FaultDefinition {
-        words: "delay an object in the store of backups for <duration>",
+        words: "delay an object in the backup store for <duration>",
+        older_words: Some("delay an object in the store of backups for <duration>"),
         cause: "unordered bucket replication: one object is missing, and appears later",
         begin: |it| ready_future(delay_object(it)),
         ..STORE_OBJECT_DEFAULTS

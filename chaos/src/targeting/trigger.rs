@@ -34,7 +34,7 @@ impl TriggerSituation {
     pub const ALL: [(&'static str, Self); 4] = [
         ("there is a learner", Self::Learner),
         ("a member has not started", Self::Unstarted),
-        ("a pod is going", Self::PodGoing),
+        ("a pod is terminating", Self::PodGoing),
         ("there is no leader", Self::NoLeader),
     ];
 

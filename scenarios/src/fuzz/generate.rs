@@ -217,12 +217,12 @@ mod tests {
             "no eviction now",
             "step \"join\"",
             "out and in again",
-            "serve clients|have cert-manager sign",
-            "another authority",
+            "require TLS|serve clients|with cert-manager",
+            "another authority|rotate the issuer's CA",
             "create an EtcdUser",
             "expect a drill passes",
             "step \"paused\"",
-            "restarts wait",
+            "restarts wait|require approval",
             "somebody errs",
         ];
         for (index, sign) in signs.into_iter().enumerate() {
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(kinds.len(), 1);
         for seed in 1..=THEME_COUNT as u64 * 3 {
             let made = scenario(seed, &kinds).to_string();
-            assert!(!made.contains("cut off") && !made.contains("kubelet"), "{made}");
+            assert!(!made.contains("  partition ") && !made.contains("kubelet"), "{made}");
         }
     }
 

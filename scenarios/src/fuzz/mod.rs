@@ -102,8 +102,8 @@ impl Attempt {
     fn from_outcome(seed: u64, outcome: &RunOutcome, writes: u64) -> Self {
         let broken = outcome.violations.first().map(|it| it.invariant.to_owned());
         let reason = outcome.reason.clone();
-        let what =
-            broken.unwrap_or_else(|| normalize_reason(reason.as_deref().unwrap_or_default()));
+        let detail = outcome.unmet.as_deref().or(reason.as_deref()).unwrap_or_default();
+        let what = broken.unwrap_or_else(|| normalize_reason(detail));
         Self {
             seed,
             symptom: Symptom { verdict: outcome.verdict.to_string(), what },
@@ -198,7 +198,6 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 /// Normalizes a failure message by masking numbers and IDs, which differ between runs of the same failure.
 fn normalize_reason(text: &str) -> String {
     let text = text.strip_prefix(PANIC_PREFIX).unwrap_or(text);
-    let text = text.split_once("did not come true: ").map_or(text, |(_, why)| why);
     let words = text
         .split_whitespace()
         .map(|word| if word.contains(|c: char| c.is_ascii_digit()) { "#" } else { word });
@@ -211,10 +210,7 @@ mod tests {
 
     #[test]
     fn failures_that_differ_only_in_numbers_are_equal() {
-        for reason in [
-            "`expect 3 members within 5m` did not come true: demo-2 does not answer",
-            "`expect 5 members within 1m` did not come true: demo-4 does not answer",
-        ] {
+        for reason in ["demo-2 does not answer", "demo-4 does not answer"] {
             assert_eq!(normalize_reason(reason), "# does not answer");
         }
     }

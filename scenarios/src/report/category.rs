@@ -25,9 +25,9 @@ impl CheckCategory {
         match self {
             Self::Data => "data",
             Self::Service => "service",
-            Self::GetsThere => "gets there",
+            Self::GetsThere => "convergence",
             Self::Status => "status",
-            Self::Manners => "manners",
+            Self::Manners => "ownership",
         }
     }
 

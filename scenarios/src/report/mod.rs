@@ -254,6 +254,19 @@ pub struct TimelineEntry {
     #[serde(rename = "at_ms", serialize_with = "serialize_millis")]
     pub at: Duration,
     pub what: String,
+    #[serde(skip)]
+    pub kind: TimelineKind,
+}
+
+/// The source of a timeline entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimelineKind {
+    Fault,
+    User,
+    Operator,
+    Violation,
+    Status,
+    Other,
 }
 
 fn serialize_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {

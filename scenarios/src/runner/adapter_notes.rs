@@ -31,7 +31,7 @@ impl ScenarioRun<'_> {
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
             let category = Some(CheckCategory::GetsThere);
-            return Err(RunFailure { verdict: Verdict::Crash, reason, category });
+            return Err(RunFailure { category, ..RunFailure::new(Verdict::Crash, reason) });
         }
         self.log_timeline(format!("{reason} during a fault and will be restarted"));
         Ok(())

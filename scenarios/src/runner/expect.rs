@@ -371,7 +371,8 @@ fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
 }
 
 pub(super) fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
-    RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not come true: {missing}"))
+    let reason = format!("`{expectation}` did not come true: {missing}");
+    RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
 fn stopped_holding(expectation: &Expectation, what: &str) -> RunFailure {

@@ -31,7 +31,8 @@ pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
     report::{
-        CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, UntestedFault, Verdict,
+        CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, TimelineKind,
+        UntestedFault, Verdict,
         run::{ClusterSnapshot, Marker, MarkerKind, RunRequest, SoakConfig},
     },
     scenario::{
@@ -53,12 +54,14 @@ struct RunFailure {
     reason: String,
     /// The category of the operator's failure, or `None` if the world or the scenario is the cause.
     category: Option<CheckCategory>,
+    /// What was still missing, if an expectation timed out.
+    unmet: Option<String>,
 }
 
 impl RunFailure {
     /// Creates a failure without a category. `ScenarioRun::check_expectation` sets one for failed expectations.
     fn new(verdict: Verdict, reason: String) -> Self {
-        Self { verdict, reason, category: None }
+        Self { verdict, reason, category: None, unmet: None }
     }
 }
 
@@ -66,7 +69,7 @@ impl From<WorldOperationError> for RunFailure {
     fn from(failed: WorldOperationError) -> Self {
         let category =
             matches!(failed, WorldOperationError::Etcd(_)).then_some(CheckCategory::GetsThere);
-        Self { verdict: Verdict::Crash, reason: failed.to_string(), category }
+        Self { category, ..Self::new(Verdict::Crash, failed.to_string()) }
     }
 }
 
@@ -270,7 +273,7 @@ impl ScenarioRun<'_> {
                 self.heal_all_faults().await
             }
             Action::Wait(span) => {
-                self.log_timeline(format!("user: {action}"));
+                self.log_as(TimelineKind::User, format!("user: {action}"));
                 let end = self.user.elapsed() + span.duration();
                 while self.user.elapsed() < end {
                     self.advance_time(end - self.user.elapsed()).await?;
@@ -285,7 +288,7 @@ impl ScenarioRun<'_> {
 
     /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
-        self.log_timeline(format!("user: {action}"));
+        self.log_as(TimelineKind::User, format!("user: {action}"));
         self.emit_marker(MarkerKind::User, action.to_string(), None);
         if self.scenario.unscripted {
             return self.try_user_action(action).await;
@@ -381,16 +384,7 @@ impl ScenarioRun<'_> {
         observed.resized = self.resized;
         observed.went_back = self.went_back;
         let split_brains = self.split_brain.filter_member_lists(&mut observed);
-        let changes = timeline::describe_changes(self.last.as_ref(), &observed);
-        for what in changes.into_iter().chain(split_brains) {
-            self.log_timeline_at(observed.at, what);
-        }
-        let (before, now) =
-            (self.last.as_ref().and_then(last_passed_drill), last_passed_drill(&observed));
-        if now.is_some() && now != before {
-            self.drills += 1;
-            self.log_timeline_at(observed.at, "status: a drill has passed".to_owned());
-        }
+        self.log_changes(&observed, split_brains);
         let databases = observed.members().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
@@ -405,7 +399,11 @@ impl ScenarioRun<'_> {
         }
         for violation in violations {
             self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
-            self.log_timeline_at(observed.at, format!("VIOLATION {violation}"));
+            self.log_timeline_at(
+                observed.at,
+                TimelineKind::Violation,
+                format!("VIOLATION {violation}"),
+            );
         }
         self.findings.ready.judge(&observed);
         let ready = observed.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
@@ -431,12 +429,35 @@ impl ScenarioRun<'_> {
         (self.emit)(RunEvent::Marked(Marker { at, about, what, whom }));
     }
 
-    fn log_timeline(&mut self, what: String) {
-        self.log_timeline_at(self.user.elapsed(), what);
+    /// Logs what has changed since the last observation, and counts a newly passed drill.
+    fn log_changes(&mut self, observed: &Observation, split_brains: Vec<String>) {
+        let changes = timeline::describe_changes(self.last.as_ref(), observed);
+        let split_brains = split_brains.into_iter().map(|what| (TimelineKind::Other, what));
+        for (kind, what) in changes.into_iter().chain(split_brains) {
+            self.log_timeline_at(observed.at, kind, what);
+        }
+        let (before, now) =
+            (self.last.as_ref().and_then(last_passed_drill), last_passed_drill(observed));
+        if now.is_some() && now != before {
+            self.drills += 1;
+            self.log_timeline_at(
+                observed.at,
+                TimelineKind::Status,
+                "status: a drill has passed".to_owned(),
+            );
+        }
     }
 
-    fn log_timeline_at(&mut self, at: Duration, what: String) {
-        let entry = TimelineEntry { at, what };
+    fn log_timeline(&mut self, what: String) {
+        self.log_as(TimelineKind::Other, what);
+    }
+
+    fn log_as(&mut self, kind: TimelineKind, what: String) {
+        self.log_timeline_at(self.user.elapsed(), kind, what);
+    }
+
+    fn log_timeline_at(&mut self, at: Duration, kind: TimelineKind, what: String) {
+        let entry = TimelineEntry { at, what, kind };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));
     }
@@ -495,6 +516,7 @@ impl ScenarioRun<'_> {
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
         let remarks = self.adapter_notes(&ended).await;
         let ended = ended.and_then(|()| self.ended_histories.require_decided());
+        let unmet = ended.as_ref().err().and_then(|stopped| stopped.unmet.clone());
         let (verdict, reason) = match (violations.first(), ended) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
@@ -503,6 +525,8 @@ impl ScenarioRun<'_> {
         RunOutcome {
             verdict,
             reason,
+            unmet,
+            interrupted: false,
             traffic: self.traffic_summary(),
             histories: self.ended_histories.kept.unwrap_or_default(),
             violations,

@@ -9,9 +9,12 @@ use chaos::{
 };
 
 use super::status_summary;
+use crate::report::TimelineKind::{self, Operator, Other, Status};
+
+type Line = (TimelineKind, String);
 
 /// Returns one message for each change from `before` to `now`.
-pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<String> {
+pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<Line> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
     let mut lines = Vec::new();
@@ -26,32 +29,32 @@ pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) 
 fn describe_resource_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    lines: &mut Vec<String>,
+    lines: &mut Vec<Line>,
 ) {
     match (before, now) {
-        (Some(_), None) => lines.push("the EtcdCluster is gone".to_owned()),
+        (Some(_), None) => lines.push((Other, "the EtcdCluster is gone".to_owned())),
         (before, Some(now)) => {
             if before.is_some_and(|before| before.uid != now.uid) {
-                lines.push("the EtcdCluster was deleted and recreated".to_owned());
+                lines.push((Other, "the EtcdCluster was deleted and recreated".to_owned()));
             }
             let known = before.map(|before| (before.phase.as_str(), before.ready));
             if known != Some((&now.phase, now.ready)) && !now.phase.is_empty() {
-                lines.push(format!("status: {}, {} ready", now.phase, now.ready));
+                lines.push((Status, format!("status: {}, {} ready", now.phase, now.ready)));
             }
             let before_that = before.map_or(&[][..], |before| &before.conditions);
             let news = status_summary::changed_conditions(before_that, &now.conditions);
-            lines.extend(news.into_iter().map(|what| format!("status: {what}")));
+            lines.extend(news.into_iter().map(|what| (Status, format!("status: {what}"))));
             if now.deleting && before.is_none_or(|before| !before.deleting) {
-                lines.push("the EtcdCluster is being deleted".to_owned());
+                lines.push((Other, "the EtcdCluster is being deleted".to_owned()));
             }
         }
         (None, None) => {}
     }
 }
 
-fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Vec<String>) {
+fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Vec<Line>) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
-        lines.push(format!("pod {} is gone", pod.name));
+        lines.push((Other, format!("pod {} is gone", pod.name)));
     }
     for pod in now {
         let before = before.iter().rfind(|it| it.uid == pod.uid);
@@ -65,23 +68,23 @@ fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut
         ];
         let news: Vec<&str> = news.iter().filter(|(is, _)| *is).map(|(_, what)| *what).collect();
         if !news.is_empty() {
-            lines.push(format!("pod {} {}", pod.name, news.join(", ")));
+            lines.push((Other, format!("pod {} {}", pod.name, news.join(", "))));
         }
     }
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Vec<String>) {
+fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Vec<Line>) {
     for call in &now.destructive_calls {
         let CallEffect::RemovesMember(id) = call.act else { continue };
         let name = members_by_id(before)
             .get(&id)
             .map(|member| format!(" ({})", display_name(member, before)));
-        lines.push(format!("operator: {}{}", call.call, name.unwrap_or_default()));
+        lines.push((Operator, format!("operator: {}{}", call.call, name.unwrap_or_default())));
     }
 }
 
-fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Vec<String>) {
+fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Vec<Line>) {
     let applied =
         |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
@@ -90,19 +93,20 @@ fn describe_membership_changes(before: &Observation, now: &Observation, lines: &
     let (known, still) = (members_by_id(before), members_by_id(now));
     for (id, member) in &known {
         if !still.contains_key(id) {
-            lines.push(format!("etcd: member {} is removed", display_name(member, before)));
+            lines
+                .push((Other, format!("etcd: member {} is removed", display_name(member, before))));
         }
     }
     for (id, member) in &still {
         let name = display_name(member, now);
         let role = if member.learner { "learner" } else { "voter" };
         match known.get(id) {
-            None => lines.push(format!("etcd: member {name} is added as {role}")),
+            None => lines.push((Other, format!("etcd: member {name} is added as {role}"))),
             Some(known) if known.learner && !member.learner => {
-                lines.push(format!("etcd: member {name} is promoted to voter"));
+                lines.push((Other, format!("etcd: member {name} is promoted to voter")));
             }
             Some(known) if known.name.is_empty() && !member.name.is_empty() => {
-                lines.push(format!("etcd: member {} has started", member.name));
+                lines.push((Other, format!("etcd: member {} has started", member.name)));
             }
             Some(_) => {}
         }
@@ -125,18 +129,18 @@ fn display_name(member: &ListedMember, observed: &Observation) -> String {
     }
 }
 
-fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Vec<String>) {
+fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Vec<Line>) {
     let of = |observed: &Observation| {
         let newest = observed.members().max_by_key(|member| member.applied)?;
         Some(newest.leader)
     };
     let (known, leader) = (of(before), of(now));
     match leader {
-        Some(0) if known != leader => lines.push("etcd: no leader".to_owned()),
+        Some(0) if known != leader => lines.push((Other, "etcd: no leader".to_owned())),
         Some(id) if known != leader => {
             let pod = now.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == id));
             let name = pod.map_or_else(|| format!("{id:x}"), |pod| pod.name.clone());
-            lines.push(format!("etcd: {name} leads"));
+            lines.push((Other, format!("etcd: {name} leads")));
         }
         _ => {}
     }
@@ -168,7 +172,7 @@ mod tests {
     }
 
     fn messages(before: &Observation, now: &Observation) -> Vec<String> {
-        describe_changes(Some(before), now)
+        describe_changes(Some(before), now).into_iter().map(|(_, what)| what).collect()
     }
 
     #[test]
@@ -195,7 +199,7 @@ mod tests {
     #[test]
     fn first_observation_describes_initial_state() {
         let first = describe_changes(None, &observation(&[(1, "demo-0", false)], 1));
-        assert!(first.contains(&"pod demo-0 is created".to_owned()), "{first:?}");
-        assert!(first.contains(&"etcd: demo-0 leads".to_owned()), "{first:?}");
+        assert!(first.contains(&(Other, "pod demo-0 is created".to_owned())), "{first:?}");
+        assert!(first.contains(&(Other, "etcd: demo-0 leads".to_owned())), "{first:?}");
     }
 }

@@ -1,9 +1,9 @@
-//! Aliases for sentences, in standard Kubernetes and etcd terms.
-//!
-//! The printer never uses an alias: names that are derived from the canonical patterns seed random numbers.
+//! The older wordings of sentences. They still parse, but are never printed.
 
-/// Pairs of an alias pattern and its canonical pattern. Both have the same slots in the same order.
-pub(super) static ALIASES: &[(&str, &str)] = &[
+use chaos::faults::all_definitions;
+
+/// Pairs of a canonical pattern and its alias, except for faults. Both have the same slots in the same order.
+static ALIASES: &[(&str, &str)] = &[
     // Heading
     ("inject the bug <name>", "an operator with the bug <name>"),
     ("volumes are node-local", "volumes on the nodes' own disks"),
@@ -64,64 +64,6 @@ pub(super) static ALIASES: &[(&str, &str)] = &[
         "lead clients to the pods by a label of their own",
     ),
     ("delete all PVCs", "delete all volume claims"),
-    // Faults
-    ("delete the pod and the PVC of <member>", "delete the pod and the volume of <member>"),
-    ("delete the PVC of <member>", "delete the volume claim of <member>"),
-    ("force-delete the PVC of <member>", "force-delete the volume claim of <member>"),
-    ("wipe the data of <member>", "lose the data of <member>"),
-    (
-        "power off the node of <member> for <duration>",
-        "switch off the node of <member> for <duration>",
-    ),
-    (
-        "keep the mounted files of <member> stale for <duration>",
-        "leave old files with <member> for <duration>",
-    ),
-    ("cordon the node of <member> for <duration>", "close the node of <member> for <duration>"),
-    (
-        "replace the node of <member> after <duration>",
-        "take away the node of <member> for <duration>",
-    ),
-    ("remove the node of <member> permanently", "remove the node of <member> for good"),
-    ("partition <member> for <duration>", "cut off <member> for <duration>"),
-    (
-        "partition <member> from <peer> for <duration>",
-        "cut the link between <member> and <peer> for <duration>",
-    ),
-    ("drop traffic to <member> for <duration>", "cut what reaches <member> for <duration>"),
-    ("drop traffic from <member> for <duration>", "cut what leaves <member> for <duration>"),
-    ("stop the API server for <duration>", "take the API server away for <duration>"),
-    (
-        "let the API server reject writes for <duration>",
-        "let the API server refuse writes for <duration>",
-    ),
-    (
-        "let the API server reject some writes for <duration>",
-        "let the API server refuse some writes for <duration>",
-    ),
-    ("let a webhook reject writes for <duration>", "let a webhook refuse writes for <duration>"),
-    (
-        "let the API server return conflicts for <duration>",
-        "let the API server see conflicts for <duration>",
-    ),
-    ("drop API server responses for <duration>", "lose answers of the API server for <duration>"),
-    ("stall the watches for <duration>", "silence the watches for <duration>"),
-    (
-        "run a second operator of another version for <duration>",
-        "run an operator of another build beside ours for <duration>",
-    ),
-    ("stop the image registry for <duration>", "take the image registry away for <duration>"),
-    ("stop the backup store for <duration>", "take the store of backups away for <duration>"),
-    ("slow down the backup store for <duration>", "slow down the store of backups for <duration>"),
-    ("lose an object in the backup store", "lose an object in the store of backups"),
-    (
-        "delay an object in the backup store for <duration>",
-        "delay an object in the store of backups for <duration>",
-    ),
-    (
-        "let GitOps prune untracked objects for <duration>",
-        "let a tool prune what is not in git for <duration>",
-    ),
     // Triggers
     ("when a pod is terminating : <fault>", "when a pod is going : <fault>"),
     // Expectations
@@ -148,3 +90,31 @@ pub(super) static ALIASES: &[(&str, &str)] = &[
         "expect the EtcdUser reaches nothing within <duration>",
     ),
 ];
+
+/// Returns all pairs of a canonical pattern and its alias.
+pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let faults = all_definitions().filter_map(|it| Some((it.words, it.older_words?)));
+    ALIASES.iter().copied().chain(faults)
+}
+
+/// Returns the older wording of a printed sentence, if it has one.
+pub(crate) fn older_wording(sentence: &str) -> Option<String> {
+    let matches =
+        aliases().filter_map(|(form, alias)| Some((form.len(), reword(sentence, form, alias)?)));
+    // A slot matches any text, so the longest pattern is the right one.
+    matches.max().map(|(_, text)| text)
+}
+
+/// Fills the slots of `alias` with the values that `sentence` has in the slots of `form`.
+fn reword(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
+    let literals = |pattern: &'static str| pattern.split(['<', '>']).step_by(2);
+    let mut pairs = literals(form).zip(literals(alias));
+    let (from, to) = pairs.next()?;
+    let (mut rest, mut text) = (sentence.strip_prefix(from)?, to.to_owned());
+    for (from, to) in pairs {
+        let (value, after) = if from.is_empty() { (rest, "") } else { rest.split_once(from)? };
+        text.extend([value, to]);
+        rest = after;
+    }
+    rest.is_empty().then_some(text)
+}

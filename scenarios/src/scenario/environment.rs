@@ -95,12 +95,12 @@ impl fmt::Display for Setting {
         match self {
             Self::KubernetesSlowdown(factor) => write!(f, "Kubernetes is {factor} times slower"),
             Self::DnsCache(span) => write!(f, "DNS answers are cached for {span}"),
-            Self::Latency(span) => write!(f, "packets take up to {span}"),
+            Self::Latency(span) => write!(f, "network latency is up to {span}"),
             Self::Nodes(count) => write!(f, "there are {count} worker nodes"),
             Self::Tainted => f.write_str("worker nodes have the taint dedicated=etcd:NoSchedule"),
-            Self::ClockSkew(span) => write!(f, "node clocks are off by up to {span}"),
+            Self::ClockSkew(span) => write!(f, "clock skew is up to {span}"),
             Self::SnapshotTransfer(span) => {
-                write!(f, "the store of backups takes {span} per snapshot")
+                write!(f, "the backup store takes {span} per snapshot")
             }
             Self::TwoOperators => f.write_str("two operators share a Lease"),
         }

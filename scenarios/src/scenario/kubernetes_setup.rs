@@ -25,16 +25,16 @@ pub struct KubernetesSetup {
 pub fn volume_topology_sentence(reach: VolumeTopology) -> Option<&'static str> {
     match reach {
         VolumeTopology::Everywhere => None,
-        VolumeTopology::Node => Some("volumes on the nodes' own disks"),
+        VolumeTopology::Node => Some("volumes are node-local"),
         VolumeTopology::Zone => Some("volumes in zones"),
     }
 }
 
-pub const CONTROL_PLANE_SENTENCE: &str = "a control plane node that takes no pods";
+pub const CONTROL_PLANE_SENTENCE: &str = "a tainted control plane node";
 
-pub const MESH_SENTENCE: &str = "a mesh adds a container to each new pod";
+pub const MESH_SENTENCE: &str = "a service mesh injects a sidecar into each new pod";
 
-pub const OWNED_PODS_ONLY_SENTENCE: &str = "a policy refuses pods without an owner";
+pub const OWNED_PODS_ONLY_SENTENCE: &str = "an admission policy rejects pods without an owner";
 
 #[must_use]
 pub fn add_on_sentences(installed: AdmissionAddOns) -> Vec<&'static str> {

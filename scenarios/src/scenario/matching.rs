@@ -160,7 +160,10 @@ fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{aliases::ALIASES, lexer::split_words};
+    use crate::scenario::{
+        aliases::{aliases, older_wording},
+        lexer::split_words,
+    };
 
     fn parse_sample(form: &str, place: FileSection) -> Result<Statement, Mismatch> {
         let samples = [
@@ -180,7 +183,7 @@ mod tests {
     #[test]
     fn each_alias_names_a_sentence_with_the_same_slots() {
         let slots = |form: &'static str| form.split(' ').filter(|word| word.starts_with('<'));
-        for &(alias, form) in ALIASES {
+        for (form, alias) in aliases() {
             assert!(canonical_sentences().any(|it| it.form == form), "no sentence `{form}`");
             assert!(slots(alias).eq(slots(form)), "{alias}");
         }
@@ -188,11 +191,11 @@ mod tests {
 
     #[test]
     fn each_alias_parses_like_its_sentence() {
-        for &(alias, form) in ALIASES {
+        for (form, alias) in aliases() {
             let sentence = canonical_sentences().find(|it| it.form == form).expect(form);
             let mut prefixes = vec![""];
             if sentence.is_immediate_fault() {
-                prefixes.extend(["in 2s: ", "every 2s: ", "when a pod is terminating: "]);
+                prefixes.extend(["in 2s: ", "every 2s: ", "when a pod is going: "]);
             }
             for &place in sentence.places {
                 for prefix in &prefixes {
@@ -202,6 +205,18 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn an_older_fault_prints_in_standard_terms_and_keeps_its_name_and_trace_text() {
+        let older = "cut the link between member 2 and the leader for 5s";
+        let Ok(Statement::Do(Action::Strike(it))) = parse_sample(older, FileSection::Step) else {
+            panic!("not a fault");
+        };
+        assert_eq!(it.to_string(), "partition member 2 from the leader for 5s");
+        assert_eq!(it.fault.kind(), "cut the link between");
+        assert_eq!(format!("{:#}", it.fault), older);
+        assert_eq!(older_wording(&it.to_string()).as_deref(), Some(older));
     }
 
     #[test]
@@ -216,7 +231,7 @@ mod tests {
 
     #[test]
     fn an_error_in_an_alias_points_to_the_wrong_word() {
-        for (line, at) in [("partition the leadr for 5s", 2), ("partition leader for 5x", 3)] {
+        for (line, at) in [("cut off the leadr for 5s", 3), ("cut off leader for 5x", 4)] {
             assert_eq!(parse_sample(line, FileSection::Step).expect_err(line).at, at);
         }
     }

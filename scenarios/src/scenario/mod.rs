@@ -8,7 +8,7 @@
 //! scenario and parsing the text yields the same scenario.
 
 pub mod actions;
-mod aliases;
+pub(crate) mod aliases;
 pub mod condition;
 pub mod diagnostic;
 mod environment;

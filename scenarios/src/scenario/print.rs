@@ -100,21 +100,21 @@ impl fmt::Display for Expectation {
             }
             Self::BackedUp { within } => write!(f, "expect a complete backup within {within}"),
             Self::BackupNames { text, within } => {
-                write!(f, "expect the EtcdBackup names \"{text}\" within {within}")
+                write!(f, "expect the EtcdBackup mentions \"{text}\" within {within}")
             }
             Self::Restored { within } => {
                 write!(f, "expect the cluster is restored within {within}")
             }
             Self::Tenant { admitted, within } => {
-                let what = if *admitted { "reaches its keys alone" } else { "reaches nothing" };
+                let what = if *admitted { "can access only its keys" } else { "has no access" };
                 write!(f, "expect the EtcdUser {what} within {within}")
             }
-            Self::BackupReadable => f.write_str("expect what was backed up is readable"),
+            Self::BackupReadable => f.write_str("expect the backed-up data is readable"),
             Self::MomentStored { within } => {
-                write!(f, "expect what was noted is stored within {within}")
+                write!(f, "expect the restore target is archived within {within}")
             }
             Self::Drilled { within } => write!(f, "expect a drill passes within {within}"),
-            Self::MomentReadable => f.write_str("expect what was noted is readable"),
+            Self::MomentReadable => f.write_str("expect the restore target is readable"),
             Self::NothingLeft { within } => write!(f, "expect nothing is left within {within}"),
             Self::OnlyVolumesLeft { within } => {
                 write!(f, "expect only volumes are left within {within}")
@@ -123,7 +123,7 @@ impl fmt::Display for Expectation {
                 write!(f, "expect {kind} is {holds} within {within}")
             }
             Self::StatusNames { text, within } => {
-                write!(f, "expect the status names \"{text}\" within {within}")
+                write!(f, "expect the status mentions \"{text}\" within {within}")
             }
             Self::NoStall { longest } => {
                 write!(f, "expect no write stalled longer than {longest}")

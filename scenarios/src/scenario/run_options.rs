@@ -24,7 +24,7 @@ impl fmt::Display for ScenarioOptions {
             writeln!(f, "seed {seed}")?;
         }
         if let Some(bug) = &self.planted {
-            writeln!(f, "an operator with the bug {bug}")?;
+            writeln!(f, "inject the bug {bug}")?;
         }
         self.known.iter().try_for_each(|known| writeln!(f, "known to fail: \"{known}\""))
     }

@@ -179,8 +179,8 @@ impl ScenarioState {
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let why = "no restore target is known to be in the backup store: add `note what the \
-                   cluster has` and `expect what was noted is stored within 5m` first";
+        let why = "no restore target is known to be in the backup store: add `record a restore \
+                   target` and `expect the restore target is archived within 5m` first";
         ensure(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
@@ -258,8 +258,8 @@ impl ScenarioState {
             }
             Expectation::MomentStored { .. } => {
                 self.require_cluster()?;
-                let why = "no restore target was recorded before this point: add `note what the \
-                           cluster has` first";
+                let why = "no restore target was recorded before this point: add `record a restore \
+                           target` first";
                 ensure(self.moment >= Some(RestoreTargetStage::Noted), why)?;
                 self.moment = Some(RestoreTargetStage::Stored);
                 Ok(())
@@ -280,9 +280,8 @@ impl ScenarioState {
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
         ensure(count == size, &format!("the cluster's desired size is {size} at this point"))?;
-        ensure(!self.paused, "the cluster is paused: add `end the pause` first")?;
-        let why =
-            "the cluster still has external members at this point: add `let the others go` first";
+        ensure(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
+        let why = "the cluster still has external members at this point: add `remove the external members` first";
         ensure(!self.guest || size == 0, why)
     }
 

@@ -14,14 +14,14 @@ const MAX_SUGGESTIONS: usize = 12;
 
 /// Leading keywords, each with synonyms that users are likely to try instead.
 const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
-    ("cut", &["partition", "isolate", "disconnect", "split", "block", "drop"]),
+    ("partition", &["cut", "isolate", "disconnect", "split", "block", "drop"]),
     ("in", &["after", "at", "later"]),
     ("every", &["repeat", "loop", "each"]),
     ("kill", &["crash", "terminate", "oom"]),
-    ("switch off", &["reboot", "shutdown", "shut", "power"]),
+    ("power off", &["reboot", "shutdown", "shut", "switch"]),
     ("slow down", &["delay", "lag", "latency", "overload"]),
     ("multiply the traffic", &["load", "increase", "burst", "traffic"]),
-    ("close the node", &["cordon"]),
+    ("cordon", &["close"]),
     ("wait", &["sleep"]),
     ("expect", &["assert", "check", "verify", "ensure"]),
     ("heal everything", &["recover", "repair", "fix", "reconnect"]),

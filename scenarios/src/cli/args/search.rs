@@ -132,7 +132,7 @@ pub enum GeneratorKind {
     Mixed,
     /// Random edits of any field, annotations and faults that overlap, in a random environment.
     Unscripted,
-    /// One of fourteen scripts, with random faults and exact expectations.
+    /// One of the built-in scripts, with random faults and exact expectations.
     Scripted,
 }
 

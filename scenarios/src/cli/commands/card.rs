@@ -109,10 +109,9 @@ fn plan_runs(
         for story in scenarios {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
-            match reduce_to_supported(&adapter, &story.scenario).map_or_else(
-                |it| Some(it.0),
-                |it| it.undone.into_iter().find(|it| !it.ends_with("by hand")),
-            ) {
+            match reduce_to_supported(&adapter, &story.scenario)
+                .map_or_else(|it| Some(it.0), |it| it.essential)
+            {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {
                     runs.push(plan_run(options, index, (&story.name, seed), runs.len()))
@@ -163,14 +162,14 @@ async fn execute_runs(
     let mut ending = std::pin::pin!(one_by_one.map(execute_run).buffer_unordered(jobs));
     while left > 0 && stop_signal::received().is_none() {
         let Ok(Some(ended)) = timeout(SIGNAL_POLL_INTERVAL, ending.next()).await else { continue };
-        let (index, scored) = ended?;
+        let (index, scored, failed_to_start) = ended?;
         let card = &mut cards[index];
         // Ctrl-C also kills the runs, so discard this result.
         if stop_signal::received().is_some() {
             break;
         }
         // An operator that fails to start will fail for the next scenario too.
-        let error = scored.not_judged.as_ref().filter(|it| it.starts_with("error: "));
+        let error = scored.not_judged.as_ref().filter(|_| failed_to_start);
         if let Some(why) = error.filter(|_| card.runs.is_empty()) {
             return Err(CommandError::Cannot(why.clone()));
         }
@@ -184,7 +183,8 @@ async fn execute_runs(
     Ok(())
 }
 
-async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun), CommandError> {
+/// Returns the index of the run's card, its result, and whether it exited with an error instead of a report.
+async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), CommandError> {
     let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command.args(args).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
@@ -194,7 +194,7 @@ async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun), CommandError
     }
     let output = command.output().await.map_err(spawn_error)?;
     if let Ok(document) = serde_json::from_slice::<Value>(&output.stdout) {
-        return Ok((card, scored.with_report(&document["runs"][0])));
+        return Ok((card, scored.with_report(&document["runs"][0]), false));
     }
     let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     if output.status.code() == Some(EXIT_BAD_INPUT.into()) {
@@ -202,7 +202,8 @@ async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun), CommandError
     }
     let why =
         if stderr.is_empty() { format!("the run ended with {}", output.status) } else { stderr };
-    Ok((card, ScoredRun { not_judged: Some(why), page: None, ..scored }))
+    let failed_to_start = output.status.code() == Some(Verdict::Crash.exit_code().into());
+    Ok((card, ScoredRun { not_judged: Some(why), page: None, ..scored }, failed_to_start))
 }
 
 fn write_html_page(
@@ -211,7 +212,7 @@ fn write_html_page(
     left: usize,
 ) -> Result<(), CommandError> {
     let Some(path) = &options.html else { return Ok(()) };
-    write_output_file("page", path, &render_html(cards, &describe_setup(options, left)))
+    write_output_file("html", path, &render_html(cards, &describe_setup(options, left)))
 }
 
 fn describe_setup(options: &cli::Card, left: usize) -> String {

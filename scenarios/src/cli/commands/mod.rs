@@ -193,7 +193,7 @@ fn print_language_reference() {
     );
     println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
     println!(
-        "YAML is a mapping on one line. It and VALUE may contain placeholders; see docs/search.md."
+        "YAML is a mapping on one line. It and VALUE may contain placeholders; see docs/harness/search.md."
     );
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."

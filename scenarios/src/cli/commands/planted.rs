@@ -86,7 +86,10 @@ fn list_bugs() {
 fn card_command_line(options: &Planted) -> String {
     let card: String = options.card.iter().map(|path| path.display().to_string()).collect();
     let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
-    format!("scenarios planted --seeds {seeds} --card {card}")
+    let names: String = options.names.iter().map(|name| format!(" {name}")).collect();
+    let (index, of) = (options.shard.index + 1, options.shard.of);
+    let shard = if of > 1 { format!(" --shard {index}/{of}") } else { String::new() };
+    format!("scenarios planted{names} --seeds {seeds}{shard} --card {card}")
 }
 
 fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandError> {
@@ -211,5 +214,7 @@ mod tests {
         let options = Planted { names, run: false, seeds: None, shard, card: None, json: false };
         let selected = selected_bugs(&options).expect("known bugs");
         assert_eq!(Vec::from_iter(selected.iter().map(|bug| bug.name)), [PLANTED_BUGS[1].name]);
+        let recorded = format!("{} --seeds 30 --shard 2/2", options.names.join(" "));
+        assert!(card_command_line(&options).contains(&recorded));
     }
 }

@@ -169,11 +169,11 @@ mod tests {
 
     #[test]
     fn a_fault_is_scheduled_at_every_interval() {
-        let (text, every) = ("silence the watches for 10s", Span::SECOND);
+        let (text, every) = ("stall the watches for 10s", Span::SECOND);
         let scheduled_faults = faults_at_intervals(text, every, Duration::from_millis(3_500));
         let scheduled_faults = scheduled_faults.unwrap_or_default();
         assert_eq!(scheduled_faults.len(), 3);
-        assert_eq!(scheduled_faults[2].to_string(), "in 3s: silence the watches for 10s");
+        assert_eq!(scheduled_faults[2].to_string(), "in 3s: stall the watches for 10s");
         assert!(faults_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
     }
 }

@@ -9,7 +9,7 @@ use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
 #[must_use]
 pub fn summarize_run(run: &ScoredRun) -> String {
     let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {
-        (Some(_), _) => "not judged".to_owned(),
+        (Some(_), _) => "inconclusive".to_owned(),
         (None, true) => "does not converge".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => format!("{} s, but a fault was never injected", run.took_ms / 1000),
@@ -21,7 +21,7 @@ pub fn summarize_run(run: &ScoredRun) -> String {
 fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
     let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
     let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
-    wrong.chain(run.not_judged.iter().map(|why| ("not judged", why))).chain(never_came).collect()
+    wrong.chain(run.not_judged.iter().map(|why| ("inconclusive", why))).chain(never_came).collect()
 }
 
 /// Renders the cards as text. Failures come first, so that the cards stay on the screen.

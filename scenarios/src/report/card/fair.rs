@@ -30,9 +30,9 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
     });
     let is_special = |instruction: &Instruction| match instruction {
         Instruction::Do(Action::Strike(it)) => {
-            it.fault.definition().words.contains("another build")
+            it.fault.definition().words.contains("another version")
         }
-        Instruction::Do(Action::User(it)) => it.row.words == "delete all volume claims",
+        Instruction::Do(Action::User(it)) => it.row.words == "delete all PVCs",
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
     first_non_portable_sentence(scenario).is_none()

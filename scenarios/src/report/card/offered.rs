@@ -10,7 +10,9 @@ use chaos::{
 
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, Span, UserAction, VolumeRetention,
-    actions, actions::DataEffect,
+    actions,
+    actions::DataEffect,
+    aliases::{aliases, older_wording},
 };
 
 const DOWNGRADES: &str = "downgrades";
@@ -24,16 +26,16 @@ const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 /// The actions that apply to any etcd operator, each with the adapter `change` template that it requires.
 const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
-    ("create the cluster again from its manifest", None),
+    ("recreate the cluster from its manifest", None),
     ("delete the cluster", None),
     ("scale to <size>", Some(ClusterChange::Size)),
     ("upgrade to <version>", Some(ClusterChange::Version)),
     ("limit memory to <mebibytes> MiB", Some(ClusterChange::Memory)),
     ("grow volumes to <gibibytes> GiB", Some(ClusterChange::Volume)),
-    ("use an image that nobody has", Some(ClusterChange::Image)),
-    ("use the right image again", Some(ClusterChange::Image)),
+    ("use a nonexistent image", Some(ClusterChange::Image)),
+    ("use a valid image again", Some(ClusterChange::Image)),
     ("fill the database with <mebibytes> MiB", None),
-    ("delete what fills the database", None),
+    ("delete the filler data", None),
     ("a <kind> named <name> exists", None),
     ("delete the <kind> named <name>", None),
     ("set the StatefulSet to <size> replicas by hand", None),
@@ -41,8 +43,8 @@ const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("delete the ConfigMap by hand", None),
     ("empty the ConfigMap by hand", None),
     ("delete the Services by hand", None),
-    ("delete the disruption budget by hand", None),
-    ("delete all volume claims", None),
+    ("delete the PodDisruptionBudget by hand", None),
+    ("delete all PVCs", None),
 ];
 
 /// A scenario reduced to what one operator supports, with the sentences that were skipped.
@@ -51,6 +53,8 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
+    /// The first of `undone` that is not a manual edit.
+    pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,
 }
@@ -99,7 +103,7 @@ pub fn reduce_to_supported(
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
     let retains = scenario.cluster.volumes == VolumeRetention::Kept;
     let volumes = if retains { VOLUMES_RETAINED } else { VOLUMES_DELETED };
-    let mut was_deleted = false;
+    let (mut was_deleted, mut essential) = (false, None);
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
             let sentence = instruction.to_string();
@@ -122,7 +126,10 @@ pub fn reduce_to_supported(
                 Instruction::Do(it)
                     if !supports_action(adapter, &it) && data == DataEffect::Stays =>
                 {
-                    undone.push(sentence)
+                    if !matches!(&it, Action::User(action) if action.row.is_manual_edit) {
+                        essential.get_or_insert_with(|| sentence.clone());
+                    }
+                    undone.push(sentence);
                 }
                 Instruction::Do(it) if !supports_action(adapter, &it) => {
                     return Err(UnsupportedSentence(sentence));
@@ -133,7 +140,7 @@ pub fn reduce_to_supported(
     }
     let skipped = scenario.finally.extract_if(.., |it| !supports_expectation(adapter, it));
     unjudged.extend(skipped.map(|it| it.to_string()));
-    Ok(SupportedScenario { scenario, undone, unjudged })
+    Ok(SupportedScenario { scenario, undone, essential, unjudged })
 }
 
 fn has_downgrade(scenario: &Scenario) -> bool {
@@ -187,9 +194,11 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether an entry of the adapter's `cannot` list covers `sentence`.
+/// Whether an entry of the adapter's `cannot` list covers `sentence`, in its current or its older wording.
 fn cannot(adapter: &Adapter, sentence: &str) -> bool {
-    adapter.cannot.iter().any(|words| starts_with_words(sentence, words))
+    let older = older_wording(sentence);
+    let mut wordings = older.as_deref().into_iter().chain([sentence]);
+    wordings.any(|it| adapter.cannot.iter().any(|words| starts_with_words(it, words)))
 }
 
 fn starts_with_words(sentence: &str, words: &str) -> bool {
@@ -205,7 +214,8 @@ pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
         let sentences = actions::action_definitions()
             .map(|row| row.words)
-            .chain(faults::all_definitions().map(|row| row.words));
+            .chain(faults::all_definitions().map(|row| row.words))
+            .chain(aliases().map(|(_, alias)| alias));
         sentences.chain([DOWNGRADES, VOLUMES_DELETED, VOLUMES_RETAINED, "expect <what>"]).any(
             |sentence| {
                 let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);

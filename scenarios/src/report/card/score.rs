@@ -108,7 +108,7 @@ impl ScoreCard {
                 "",
             ),
             ("not offered", format!("{} of the scenarios", self.not_offered.len())),
-            ("not judged", format!("{inconclusive} of the runs")),
+            ("inconclusive", format!("{inconclusive} of the runs")),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
     }
@@ -151,7 +151,7 @@ mod tests {
         let lines = BTreeMap::from_iter(
             ScoreCard { runs: vec![run], ..ScoreCard::default() }.summary_rows(),
         );
-        assert_eq!(lines["not judged"], "1 of the runs");
+        assert_eq!(lines["inconclusive"], "1 of the runs");
         assert!(lines["service"].ends_with("longest gap in writes not measured"), "{lines:?}");
     }
 
@@ -170,9 +170,9 @@ mod tests {
             scored_run("e", &json!({"reason": "the run was stuck"})),
         ];
         let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
-        assert_eq!(lines["gets there"], "1 of 3 scenarios always, 1 sometimes, 1 never");
+        assert_eq!(lines["convergence"], "1 of 3 scenarios always, 1 sometimes, 1 never");
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));
-        assert_eq!(lines["not judged"], "2 of the runs");
+        assert_eq!(lines["inconclusive"], "2 of the runs");
     }
 }

@@ -16,6 +16,10 @@ pub struct RunOutcome {
     pub verdict: Verdict,
     /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
+    /// What was still missing, if the run ended because an expectation timed out.
+    pub unmet: Option<String>,
+    /// Whether a signal ended the run. Its verdict is then a crash, although nothing failed.
+    pub interrupted: bool,
     pub traffic: Option<HistorySummary>,
     /// The client histories in order, if the request asked for them.
     pub histories: Vec<History>,
@@ -53,6 +57,8 @@ impl RunResult {
         let outcome = RunOutcome {
             verdict: Verdict::Crash,
             reason: Some(reason),
+            unmet: None,
+            interrupted: false,
             traffic: None,
             histories: Vec::new(),
             violations: Vec::new(),

@@ -15,7 +15,7 @@ use crate::{
     client::second_cluster_name,
     inputs::{TABLE, Yaml},
     oracles::{advice, objects::FlattenedObjects, spec},
-    report::Verdict,
+    report::{TimelineKind, Verdict},
     runner::expect::not_met_in_time,
     scenario::{Expectation, Oracle},
 };
@@ -244,7 +244,7 @@ impl ScenarioRun<'_> {
     async fn check_edit(&mut self, expectation: &Expectation, patch: &Yaml) -> StepResult {
         let cluster = self.oracles.object.clone();
         let before = self.object_settings(&cluster).await?;
-        self.log_timeline(format!("user: patch the spec with {patch}"));
+        self.log_as(TimelineKind::User, format!("user: patch the spec with {patch}"));
         self.record_resize();
         self.with_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
             .await?;

@@ -18,6 +18,7 @@ use crate::{
     client::{Cluster, User},
     inputs::placeholder,
     oracles::{advice, advice::Advice, durability::RequestKind},
+    report::TimelineKind,
     report::run::MarkerKind,
     scenario::{
         UserAction,
@@ -160,7 +161,7 @@ impl ScenarioRun<'_> {
 
     fn log_followed_advice(&mut self, command: String) -> String {
         let what = format!("follows the advice to {command}");
-        self.log_timeline(format!("user: {what}"));
+        self.log_as(TimelineKind::User, format!("user: {what}"));
         self.emit_marker(MarkerKind::User, what, None);
         command
     }

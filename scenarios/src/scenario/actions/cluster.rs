@@ -30,7 +30,7 @@ pub static CREATE: ActionDefinition = ActionDefinition {
 };
 
 pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
-    words: "create the cluster again from its manifest",
+    words: "recreate the cluster from its manifest",
     meaning: "the user reapplies the manifest that last created the cluster, including any backup \
          that it restores from",
     tell: |state, _| {
@@ -100,7 +100,7 @@ pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
 };
 
 pub static USE_MISSING_IMAGE: ActionDefinition = ActionDefinition {
-    words: "use an image that nobody has",
+    words: "use a nonexistent image",
     meaning: "the user sets an image that cannot be pulled",
     act: |user, cluster, it| {
         let image = "registry.invalid/nobody/has-this";
@@ -110,7 +110,7 @@ pub static USE_MISSING_IMAGE: ActionDefinition = ActionDefinition {
 };
 
 pub static USE_VALID_IMAGE: ActionDefinition = ActionDefinition {
-    words: "use the right image again",
+    words: "use a valid image again",
     meaning: "the user reverts to a valid image",
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"image": user.etcd_image()})))
@@ -119,7 +119,7 @@ pub static USE_VALID_IMAGE: ActionDefinition = ActionDefinition {
 };
 
 pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
-    words: "serve clients over TLS alone",
+    words: "require TLS for clients",
     meaning: "the user sets TLS mode Required, so plaintext clients are rejected",
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Required"}})))
@@ -128,7 +128,7 @@ pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
 };
 
 pub static PREFER_TLS: ActionDefinition = ActionDefinition {
-    words: "serve clients over TLS as well",
+    words: "serve clients with and without TLS",
     meaning: "the user sets TLS mode Preferred, so both TLS and plaintext clients are served",
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Preferred"}})))

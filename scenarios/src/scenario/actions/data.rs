@@ -83,7 +83,7 @@ pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
 };
 
 pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
-    words: "store every write within <duration>",
+    words: "enable continuous backup every <duration>",
     meaning: "the user enables continuous backup: each write reaches the backup store within this \
          time (1s to 5m)",
     tell: |state, it| {
@@ -98,12 +98,12 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
 };
 
 pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
-    words: "note what the cluster has",
+    words: "record a restore target",
     meaning: "the user records a restore target: the current revision and every key with its value, \
          versions and lease",
     tell: |state, _| {
         state.require_cluster()?;
-        let why = "continuous backup is not enabled: add `store every write within 5s` first";
+        let why = "continuous backup is not enabled: add `enable continuous backup every 5s` first";
         state.moment.ok_or(why)?;
         state.moment = Some(RestoreTargetStage::Noted);
         Ok(())
@@ -113,7 +113,7 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
 };
 
 pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
-    words: "restore the cluster to what was noted",
+    words: "restore the cluster to the restore target",
     meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
          revision",
     tell: |state, _| {
@@ -128,7 +128,7 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
 };
 
 pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
-    words: "create the cluster from all that was stored",
+    words: "create the cluster from its continuous backup",
     meaning: "the user recreates the cluster from the latest write in the backup store, with the \
          spec in the scenario header",
     tell: |state, _| {
@@ -145,7 +145,7 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
 };
 
 pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
-    words: "give the word that the status asks for",
+    words: "approve the pending request",
     also: Some("approve the recovery"),
     meaning: "the user approves the recovery that the status recommends after a permanent quorum loss",
     act: |user, cluster, _| Box::pin(user.approve(&cluster.name)),
@@ -153,7 +153,7 @@ pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
 };
 
 static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
-    words: "note the word that the status asks for",
+    words: "save the approval command",
     meaning: "the user saves the approval command from the status without running it yet",
     tell: |state, _| {
         state.require_cluster()?;
@@ -165,11 +165,11 @@ static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
 };
 
 static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
-    words: "give the word that was noted",
+    words: "run the saved approval command",
     meaning: "the user runs the saved approval command, even if the status no longer asks for it",
     tell: |state, _| {
         state.require_cluster()?;
-        let first = "add `note the word that the status asks for` first";
+        let first = "add `save the approval command` first";
         ensure(state.noted, &format!("no approval was saved before this point: {first}"))
     },
     act: |user, cluster, _| Box::pin(user.apply_saved_approval(&cluster.name)),
@@ -184,7 +184,7 @@ pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
 };
 
 pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
-    words: "delete what fills the database",
+    words: "delete the filler data",
     meaning: "clients delete and compact the filler data; the database file keeps its size",
     act: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
     ..DEFAULT_ACTION

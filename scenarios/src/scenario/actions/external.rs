@@ -94,21 +94,21 @@ static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
 };
 
 pub static USE_ISSUER: ActionDefinition = ActionDefinition {
-    words: "have cert-manager sign the certificate",
+    words: "issue the certificate with cert-manager",
     meaning: "the user creates a CA Issuer and has it sign the members' certificate",
     act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
     ..DEFAULT_CA_ACTION
 };
 
 static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
-    words: "name an issuer of cert-manager that is not there",
+    words: "use a nonexistent cert-manager issuer",
     meaning: "the user references a missing Issuer, as after a typo or without cert-manager installed",
     act: |user, cluster, _| Box::pin(user.set_issuer_ref(cluster, "nobody")),
     ..DEFAULT_CA_ACTION
 };
 
 pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
-    words: "give the issuer another authority",
+    words: "rotate the issuer's CA",
     meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
     act: |user, _, _| Box::pin(user.replace_issuer_ca()),
     ..DEFAULT_CA_ACTION
@@ -149,7 +149,7 @@ pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
 const EXTERNAL_MEMBERS_EXIST_ERROR: &str = "external members already exist at this point";
 
 pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
-    words: "an etcd cluster of <size> runs already",
+    words: "start an external etcd cluster of size <size>",
     meaning: "the user runs an external etcd cluster in a separate StatefulSet, and clients start \
          using it",
     tell: |state, it| {
@@ -164,7 +164,7 @@ pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
 };
 
 pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
-    words: "create the cluster by joining it",
+    words: "create the cluster by joining the external cluster",
     meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
     tell: |state, _| {
         let first = RUN_EXTERNAL_CLUSTER.words;
@@ -180,7 +180,7 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
 };
 
 pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
-    words: "let the others go",
+    words: "remove the external members",
     meaning: "the user ensures that the external members will not be restarted, then approves their \
          removal",
     tell: |state, _| {
@@ -196,7 +196,7 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
 };
 
 pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
-    words: "add <size> members elsewhere",
+    words: "add <size> external members",
     meaning: "the user adds external members by hand, one at a time, and waits until the status \
          lists them",
     tell: |state, it| {

@@ -24,7 +24,7 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
 };
 
 pub static RESUME: ActionDefinition = ActionDefinition {
-    words: "end the pause",
+    words: "resume the cluster",
     meaning: "the user resumes reconciliation",
     tell: |state, _| {
         state.require_cluster()?;
@@ -36,7 +36,7 @@ pub static RESUME: ActionDefinition = ActionDefinition {
 };
 
 pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
-    words: "have restarts wait for approval",
+    words: "require approval for restarts",
     meaning: "the user sets `spec.maintenance` without a window, and removes any earlier approval",
     act: |user, cluster, it| {
         Box::pin(async move {
@@ -58,7 +58,7 @@ pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
 };
 
 pub static RESTART_ALL: ActionDefinition = ActionDefinition {
-    words: "have all members restarted",
+    words: "request a rolling restart",
     meaning: "the user annotates all member pods, and the operator restarts them one at a time",
     act: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),
     ..DEFAULT_ACTION

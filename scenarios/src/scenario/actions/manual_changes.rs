@@ -15,6 +15,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_USER_SERVICE,
     &ActionDefinition {
         words: "set the StatefulSet to <size> replicas by hand",
+        is_manual_edit: true,
         meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
         act: |user, cluster, it| {
             let replicas = json!({"spec": {"replicas": it.number()}});
@@ -24,6 +25,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     },
     &ActionDefinition {
         words: "delete the StatefulSet by hand",
+        is_manual_edit: true,
         meaning: "the user deletes the StatefulSet and its pods",
         act: |user, cluster, it| {
             Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, None))
@@ -32,12 +34,14 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     },
     &ActionDefinition {
         words: "delete the ConfigMap by hand",
+        is_manual_edit: true,
         meaning: "the user deletes the members' configuration",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, None)),
         ..DEFAULT_ACTION
     },
     &ActionDefinition {
         words: "empty the ConfigMap by hand",
+        is_manual_edit: true,
         meaning: "the user removes all data from the members' ConfigMap",
         act: |user, cluster, it| {
             Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, Some(json!({"data": null}))))
@@ -46,12 +50,14 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     },
     &ActionDefinition {
         words: "delete the Services by hand",
+        is_manual_edit: true,
         meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SERVICES, None)),
         ..DEFAULT_ACTION
     },
     &ActionDefinition {
-        words: "delete the disruption budget by hand",
+        words: "delete the PodDisruptionBudget by hand",
+        is_manual_edit: true,
         meaning: "the user deletes the PodDisruptionBudget, so a drain can evict any number of members",
         act: |user, cluster, it| {
             Box::pin(user.edit_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
@@ -61,6 +67,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &DELETE_CA_SECRET,
     &ActionDefinition {
         words: "delete the Secrets by hand",
+        is_manual_edit: true,
         meaning: "the user deletes the cluster's certificates and CA keys",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SECRETS, None)),
         ..DEFAULT_ACTION
@@ -69,14 +76,14 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 ];
 
 pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
-    words: "delete the Secret of the certificate authority",
+    words: "delete the CA Secret",
     meaning: "the user forces a new CA, for example because its key was compromised",
     act: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
     ..super::external::DEFAULT_CA_ACTION
 };
 
 pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
-    words: "apply the first manifest by force",
+    words: "force-apply the original manifest",
     meaning: "GitOps or `kubectl apply --force` reapplies the original manifest, and recreates the \
          object if the update is rejected",
     tell: |state, _| {
@@ -90,7 +97,7 @@ pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
 };
 
 pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
-    words: "apply a manifest with a mistake by force",
+    words: "force-apply an invalid manifest",
     meaning: "GitOps force-applies a manifest with an invalid version, and recreates the object if \
          the update is rejected",
     act: |user, cluster, _| Box::pin(user.force_apply_prefixed_version(&cluster.name)),
@@ -98,7 +105,7 @@ pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
 };
 
 pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
-    words: "copy the EtcdBackups back without their status",
+    words: "recreate the EtcdBackups without their status",
     meaning: "the EtcdBackups are recreated without status, as after a namespace restore or a copy \
          with `kubectl get -o yaml`",
     tell: |state, _| state.require_backup(),
@@ -107,7 +114,7 @@ pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
 };
 
 pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
-    words: "allow no more pods than the cluster has members",
+    words: "set a pod quota equal to the cluster size",
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
     tell: |state, _| {
         state.require_cluster()?;
@@ -120,7 +127,7 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
 };
 
 pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
-    words: "allow more pods again",
+    words: "remove the pod quota",
     meaning: "the administrator removes the pod quota",
     tell: |state, _| {
         let first = SET_POD_QUOTA.words;
@@ -133,7 +140,7 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
 };
 
 pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
-    words: "lead clients to the pods by a label of their own",
+    words: "expose the pods through a custom Service",
     meaning: "the user creates a Service for external clients and adds its selector label to the pods",
     act: |user, cluster, _| Box::pin(user.create_label_service(&cluster.name)),
     ..DEFAULT_ACTION
@@ -141,7 +148,7 @@ pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
 
 /// Deletes all member PVCs. They stay in `Terminating` while pods use them.
 pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
-    words: "delete all volume claims",
+    words: "delete all PVCs",
     meaning: "the user deletes the PVCs of running pods; each PVC is removed once its pod is deleted",
     tell: |state, _| {
         state.require_cluster()?;

@@ -48,6 +48,8 @@ pub struct ActionDefinition {
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     /// The action's effect on the cluster's data.
     pub data: DataEffect,
+    /// Whether the action edits one of the operator's objects directly, and so only applies if that object exists.
+    pub is_manual_edit: bool,
     pub act: for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
 }
 
@@ -74,6 +76,7 @@ const DEFAULT_ACTION: ActionDefinition = ActionDefinition {
     meaning: "",
     tell: |state, _| state.require_cluster().map(drop),
     data: DataEffect::Stays,
+    is_manual_edit: false,
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
 

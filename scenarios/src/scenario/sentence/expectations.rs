@@ -66,7 +66,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| single_duration(values).map(|within| Expectation::BackedUp { within }),
     ),
     sentence_with_slots(
-        "expect the EtcdBackup names <title> within <duration>",
+        "expect the EtcdBackup mentions <title> within <duration>",
         "the message of the most recently requested EtcdBackup contains this text",
         |values| {
             text_and_span(values).map(|(text, within)| Expectation::BackupNames { text, within })
@@ -78,9 +78,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| single_duration(values).map(|within| Expectation::Restored { within }),
     ),
     sentence_with_slots(
-        "expect what was noted is stored within <duration>",
-        "the status reports that point-in-time recovery covers the time since `note what the \
-         cluster has`",
+        "expect the restore target is archived within <duration>",
+        "the status reports that point-in-time recovery covers the time since `record a restore \
+         target`",
         |values| single_duration(values).map(|within| Expectation::MomentStored { within }),
     ),
     sentence_with_slots(
@@ -90,17 +90,17 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| single_duration(values).map(|within| Expectation::Drilled { within }),
     ),
     sentence_with_slots(
-        "expect the EtcdUser reaches its keys alone within <duration>",
+        "expect the EtcdUser can access only its keys within <duration>",
         "etcd lets the EtcdUser write keys under `tenant/` and no others",
         |values| parse_tenant_access(values, true),
     ),
     sentence_with_slots(
-        "expect the EtcdUser reaches nothing within <duration>",
+        "expect the EtcdUser has no access within <duration>",
         "etcd rejects all writes with the deleted EtcdUser's certificate",
         |values| parse_tenant_access(values, false),
     ),
     sentence_with_slots(
-        "expect the status names <title> within <duration>",
+        "expect the status mentions <title> within <duration>",
         "the reason or message of a status condition contains this text",
         |values| {
             text_and_span(values).map(|(text, within)| Expectation::StatusNames { text, within })
@@ -150,13 +150,13 @@ pub(super) static SENTENCES: &[Sentence] = &[
         Expectation::SameData,
     ),
     fixed_sentence(
-        "expect what was backed up is readable",
+        "expect the backed-up data is readable",
         "the cluster has the keys that were recorded before the latest backup",
         Expectation::BackupReadable,
     ),
     fixed_sentence(
-        "expect what was noted is readable",
-        "every key recorded by `note what the cluster has` exists, with that value or a later \
+        "expect the restore target is readable",
+        "every key recorded by `record a restore target` exists, with that value or a later \
          client write",
         Expectation::MomentReadable,
     ),

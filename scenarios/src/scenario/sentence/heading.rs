@@ -35,7 +35,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         },
     ),
     sentence_with_slots(
-        "an operator with the bug <name>",
+        "inject the bug <name>",
         "runs the operator with this planted bug; see `scenarios planted`",
         |values| single_text(values).map(Statement::Planted),
     ),
@@ -62,7 +62,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         Statement::QuotaFollows,
     ),
     fixed_sentence(
-        "volumes on the nodes' own disks",
+        "volumes are node-local",
         "a pod can run only on the node that has its volume; losing the node loses the volume",
         Statement::VolumesIn(VolumeTopology::Node),
     ),
@@ -95,7 +95,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         Statement::Environment(Setting::Tainted),
     ),
     sentence_with_slots(
-        "node clocks are off by up to <duration>",
+        "clock skew is up to <duration>",
         "some clocks run ahead and some behind; kubelets use them for the timestamps in pod status",
         |values| single_duration(values).map(Setting::ClockSkew).map(Statement::Environment),
     ),
@@ -110,12 +110,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| single_duration(values).map(Setting::DnsCache).map(Statement::Environment),
     ),
     sentence_with_slots(
-        "packets take up to <duration>",
+        "network latency is up to <duration>",
         "maximum one-way latency; the minimum is a fifth of it; 1ms by default",
         |values| single_duration(values).map(Setting::Latency).map(Statement::Environment),
     ),
     sentence_with_slots(
-        "the store of backups takes <duration> per snapshot",
+        "the backup store takes <duration> per snapshot",
         "time to upload or download a snapshot; a manifest or log file takes a hundredth of that",
         |values| single_duration(values).map(Setting::SnapshotTransfer).map(Statement::Environment),
     ),

@@ -14,7 +14,7 @@ use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
-    Action, Cluster, Expectation, Setting, Span, Traffic, actions, aliases::ALIASES, slot::Value,
+    Action, Cluster, Expectation, Setting, Span, Traffic, actions, aliases::aliases, slot::Value,
 };
 pub use crate::compat::scenario_sentence::*;
 
@@ -129,11 +129,14 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
 
 /// Each alias with the pattern of its canonical sentence.
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
-    let aliases = ALIASES.iter().filter_map(|&(alias, form)| {
+    let sentences = aliases().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
-        Some((form, Sentence::new(alias, places, "alias of the sentence above", make.clone())))
+        Some((
+            form,
+            Sentence::new(alias, places, "older wording of the sentence above", make.clone()),
+        ))
     });
-    aliases.collect()
+    sentences.collect()
 });
 
 /// Returns all sentence patterns of the scenario language. An alias follows its canonical sentence.

@@ -37,7 +37,7 @@ use super::{
 use crate::{
     client::{OBJECTS_WITH_PVCS, User},
     report::{
-        TimelineEntry, Verdict,
+        TimelineEntry, TimelineKind, Verdict,
         run::{EventSink, RunEvent, RunRequest, RunResult},
     },
     runner,
@@ -91,10 +91,14 @@ async fn run_with_cleanup(
             let parts = (&*world, &user);
             let running =
                 AssertUnwindSafe(run_scenario(&connection, &namespace, parts, events, request));
-            let outcome = tokio::select! {
+            let mut outcome = tokio::select! {
                 outcome = running.catch_unwind() => outcome,
                 () = wait_for_interrupt(&mut signals, &world.interrupted) => Ok(Ok(RunResult::crashed("the run was interrupted".to_owned(), Duration::ZERO))),
             };
+            if let Ok(Ok(RunResult { outcome, .. })) = &mut outcome {
+                outcome.interrupted =
+                    outcome.verdict == Verdict::Crash && world.interrupted.load(Ordering::Relaxed);
+            }
             (outcome, user.heal_all_faults().await)
         }
         Err(error) => (Ok(Err(error)), Vec::new()),
@@ -162,7 +166,7 @@ async fn run_scenario(
 ) -> Result<RunResult, WorldSetupError> {
     let log = |events: EventSink<'_>, what: String| {
         let at = world.clock.elapsed();
-        events(RunEvent::Happened(TimelineEntry { at, what }));
+        events(RunEvent::Happened(TimelineEntry { at, what, kind: TimelineKind::Other }));
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     log(events, format!("{server}, namespace {}; {operator}", namespace.name));

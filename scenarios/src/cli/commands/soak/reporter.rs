@@ -238,7 +238,7 @@ impl<'a> SoakReporter<'a> {
 
     pub(super) fn finish(mut self, ran: RunResult) -> Result<Verdict, CommandError> {
         self.write_final_report();
-        let outcome = &ran.outcome;
+        let (outcome, interrupted) = (&ran.outcome, ran.outcome.interrupted);
         let (took, mut verdict, mut reason) =
             (self.before.world + outcome.took, outcome.verdict, outcome.reason.clone());
         if let (Verdict::Pass, Some((failed, why))) = (verdict, self.reached.failed.clone()) {
@@ -263,7 +263,7 @@ impl<'a> SoakReporter<'a> {
             text.extend(self.save_failed_episode(ran)?);
         }
         // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
-        if let Some(why) = reason.filter(|why| !why.contains("the run was interrupted")) {
+        if let Some(why) = reason.filter(|_| !interrupted) {
             self.record_failure(verdict, &why);
         }
         let (label, took) = (verdict.to_string().to_uppercase(), format_duration(took));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{escape, format_seconds};
-use crate::report::{Report, StepReport, TimelineEntry};
+use crate::report::{Report, StepReport, TimelineEntry, TimelineKind};
 
 /// The maximum number of events shown expanded per step.
 const MAX_EXPANDED_EVENTS: usize = 40;
@@ -43,7 +43,7 @@ pub(super) fn render_before_violation(report: &Report) -> String {
     let Some(violation) = report.violations.first() else { return String::new() };
     let all = report.steps.iter().flat_map(|step| &step.timeline);
     let is_relevant = |it: &&TimelineEntry| {
-        it.at <= violation.at && !["status", "violation"].contains(&css_class(&it.what))
+        it.at <= violation.at && !matches!(it.kind, TimelineKind::Status | TimelineKind::Violation)
     };
     let mut last: Vec<TimelineEntry> =
         all.rev().filter(is_relevant).take(EVENTS_BEFORE_VIOLATION).cloned().collect();
@@ -69,22 +69,21 @@ fn render_collapsed(summary: &str, entries: &[TimelineEntry]) -> String {
 }
 
 fn render_table(entries: &[TimelineEntry]) -> String {
-    let rows = entries.iter().map(|TimelineEntry { at, what, .. }| {
-        let (class, at, what) = (css_class(what), format_seconds(*at), escape(what));
+    let rows = entries.iter().map(|TimelineEntry { at, what, kind }| {
+        let (class, at, what) = (css_class(*kind), format_seconds(*at), escape(what));
         format!("<tr class=\"{class}\"><td>{at}</td><td>{what}</td></tr>\n")
     });
     format!("<table>\n{}</table>\n", rows.collect::<String>())
 }
 
-/// Returns the CSS class of a timeline entry, chosen by its first word.
-fn css_class(what: &str) -> &'static str {
-    match what.split([' ', ':']).next() {
-        Some("fault") => "fault",
-        Some("user") => "user",
-        Some("operator") => "operator",
-        Some("VIOLATION") => "violation",
-        Some("status") => "status",
-        _ => "",
+fn css_class(kind: TimelineKind) -> &'static str {
+    match kind {
+        TimelineKind::Fault => "fault",
+        TimelineKind::User => "user",
+        TimelineKind::Operator => "operator",
+        TimelineKind::Violation => "violation",
+        TimelineKind::Status => "status",
+        TimelineKind::Other => "",
     }
 }
 
@@ -95,8 +94,11 @@ mod tests {
     use super::*;
 
     fn sample_step(title: &str, events: u64) -> StepReport {
-        let entry =
-            |at| TimelineEntry { at: Duration::from_secs(at), what: format!("event {}", at % 2) };
+        let entry = |at| TimelineEntry {
+            at: Duration::from_secs(at),
+            what: format!("event {}", at % 2),
+            kind: TimelineKind::Other,
+        };
         StepReport {
             title: title.to_owned(),
             began: Duration::ZERO,

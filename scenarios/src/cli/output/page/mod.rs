@@ -140,7 +140,7 @@ mod tests {
     use super::*;
     use crate::{
         report::{
-            RunParameters, StepReport, TimelineEntry,
+            RunParameters, StepReport, TimelineEntry, TimelineKind,
             log_capture::{LoggedPlan, LoggedPlans},
             run::{ClusterSnapshot, Marker, MarkerKind, PodRole, RunEvent},
         },
@@ -148,8 +148,11 @@ mod tests {
     };
 
     fn sample_report() -> Report {
-        let entry =
-            |at, what: &str| TimelineEntry { at: Duration::from_secs(at), what: what.to_owned() };
+        let entry = |at, what: &str| TimelineEntry {
+            at: Duration::from_secs(at),
+            what: what.to_owned(),
+            kind: TimelineKind::Fault,
+        };
         Report {
             subject: RunParameters {
                 scenario: "a <b>".to_owned(),
