@@ -32,7 +32,7 @@ pub struct ArchiverView {
     pub is_over: bool,
     /// The pod's creation time, if the agent exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod.
     pub outdated_since: Option<Timestamp>,
-    /// Start time of the container that exited because it needs a new full backup.
+    /// When the container exited because it needs a new full backup.
     pub wants_backup: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
@@ -68,7 +68,9 @@ impl ArchiverView {
             outdated_since: created
                 .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
             is_over: ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref()),
-            wants_backup: wants_backup.and_then(|it| it.started_at.as_ref()).map(|it| it.0),
+            wants_backup: wants_backup
+                .and_then(|it| it.finished_at.as_ref().or(it.started_at.as_ref()))
+                .map(|it| it.0),
         }
     }
 }
@@ -143,8 +145,10 @@ mod tests {
     fn last_exit_counts_until_the_archiver_is_ready_again() {
         let at = |text: &str| text.parse::<Timestamp>().ok();
         let ended = |code: u8| {
-            let (started, message) = ("2026-12-20T10:02:00Z", "a full backup is needed");
-            json!({"terminated": {"exitCode": code, "startedAt": started, "message": message}})
+            json!({"terminated": {
+                "exitCode": code, "message": "a full backup is needed",
+                "startedAt": "2026-12-20T10:00:05Z", "finishedAt": "2026-12-20T10:02:00Z",
+            }})
         };
         let again = view(json!({"ready": false, "state": {"running": {}}, "lastState": ended(3)}));
         assert_eq!(again.wants_backup, at("2026-12-20T10:02:00Z"));
