@@ -247,3 +247,43 @@ fn a_partitioned_member_that_started_from_its_claim_is_kept_despite_a_wrong_reco
         assert_eq!(removes, is_removed, "{claim_created} {joined}: {action:?}");
     }
 }
+
+/// Makes the member a partitioned one that runs on its PVC, while the status records another PVC.
+fn partition_with_wrong_record(observed: &mut Observed, ordinal: u32) {
+    let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
+    observed.status.members[ordinal as usize].volume = Some("previous".into());
+    observed.reports.insert(ordinal, Err("timed out".into()));
+    observed.claims.get_mut(&ordinal).expect("a claim").created = ago(59);
+    let pod = observed.pods.get_mut(&ordinal).expect("a pod");
+    (pod.created, pod.started, pod.running, pod.joined) = (ago(60), ago(58), true, true);
+}
+
+#[test]
+fn a_claim_that_was_created_for_a_pending_pod_counts_as_mounted() {
+    let (desired, mut observed) = read(THREE_MEMBERS);
+    observed.status = planned_status(&desired, &observed);
+    partition_with_wrong_record(&mut observed, 1);
+    let action = audited_action(&desired, &observed);
+    assert!(!matches!(action, Some(Action::RemoveMember { .. })), "{action:?}");
+}
+
+#[test]
+fn a_recovery_retains_a_volume_in_use_despite_a_wrong_record() {
+    for is_deleted in [false, true] {
+        let (desired, mut observed) = read(
+            "want 5 on 3.5.21 bootstrapped
+             word c/0
+             demo-0 voter alone term 3 index 42
+             demo-1 voter down
+             demo-2 voter down\n claim 2 other
+             demo-3 voter down\n claim 3 other
+             demo-4 voter down\n claim 4 other
+             membership unknown",
+        );
+        partition_with_wrong_record(&mut observed, 1);
+        observed.claims.get_mut(&1).expect("a claim").terminating = is_deleted;
+        observed.config = plan(&desired, &observed, NOW).config;
+        let planned = plan(&desired, &observed, NOW).action;
+        assert!(matches!(planned, Some(Action::KeepVolume { ordinal: 1, .. })), "{planned:?}");
+    }
+}

@@ -126,8 +126,10 @@ fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
 }
 
 /// Whether etcd in this pod has started from the data on this PVC. A member that has run before exits on an empty volume.
-fn started_from(pod: &PodView, claim: &ClaimView) -> bool {
-    let is_mounted = claim.created.zip(pod.created).is_some_and(|(claim, pod)| claim <= pod);
+pub(in crate::plan) fn started_from(pod: &PodView, claim: &ClaimView) -> bool {
+    // A pending pod can be older than its PVC.
+    let since = pod.started.max(pod.created);
+    let is_mounted = claim.created.zip(since).is_some_and(|(claim, since)| claim <= since);
     is_mounted && pod.running && pod.joined
 }
 

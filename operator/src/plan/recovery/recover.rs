@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     observe::{ClaimView, Observed, parse_member_id},
+    plan::membership::data_loss::started_from,
     plan::{
         Action, Cluster, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
         bootstrap::CONFIG_REFRESH_PERIOD,
@@ -270,11 +271,12 @@ pub(in crate::plan) fn retain_other_volumes(
     observed: &Observed,
     survivor: u32,
 ) -> Option<Action> {
-    // After a stale cache, the status may not record the member's PVC. Assume that it is this one.
+    // After a stale cache, the status may record no PVC for the member, or another one.
     let holds_data = |ordinal: u32, claim: &ClaimView| {
         let name = desired.identity.member(ordinal);
         let mut members = observed.status.members.iter();
         members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
+            || observed.pods.get(&ordinal).is_some_and(|pod| started_from(pod, claim))
     };
     let claims = observed.claims.iter().filter(|(it, _)| **it != survivor);
     // An unbound PVC holds no data.
