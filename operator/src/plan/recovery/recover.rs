@@ -25,12 +25,13 @@ use super::{
 };
 use crate::{
     observe::{ClaimView, Observed, parse_member_id},
-    plan::membership::data_loss::started_from,
     plan::{
         Action, Cluster, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
         bootstrap::CONFIG_REFRESH_PERIOD,
         first_pod_problem,
-        membership::{deleted_claim::loses_data_with_pod, external_members},
+        membership::{
+            data_loss::started_from, deleted_claim::loses_data_with_pod, external_members,
+        },
         outcome::RuleOutcome,
         pods::{fence, restart::restart_pod_action, template},
         quorum,

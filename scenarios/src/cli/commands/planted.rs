@@ -97,7 +97,11 @@ fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandE
         return Ok(options.shard.select(PLANTED_BUGS.iter()));
     }
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
-    Ok(options.shard.select(named.map_err(bad_input)?))
+    let selected = options.shard.select(named.map_err(bad_input)?);
+    if selected.is_empty() {
+        eprintln!("shard {}/{} has no bugs", options.shard.index + 1, options.shard.of);
+    }
+    Ok(selected)
 }
 
 /// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
