@@ -274,12 +274,12 @@ fn detects_deleted_volume_of_a_current_member() {
     assert_violates(
         MEMORY_LIMIT_SCENARIO,
         "claim-of-a-member",
-        "no copy of the data is taken away that is needed",
+        "no needed copy of the data is removed",
     );
     assert_violates(
         MEMORY_LIMIT_SCENARIO,
         "claim-of-a-member",
-        "no volume is deleted that has what no other has",
+        "no volume with unique data is deleted",
     );
 }
 
@@ -294,11 +294,7 @@ fn detects_cluster_recreated_without_its_data() {
 
 #[test]
 fn detects_adoption_of_an_unowned_object() {
-    assert_violates(
-        MEMORY_LIMIT_SCENARIO,
-        "adopts-anything",
-        "what belongs to somebody else is left alone",
-    );
+    assert_violates(MEMORY_LIMIT_SCENARIO, "adopts-anything", "unowned objects are not changed");
 }
 
 fn assert_fails_expectation(story: &str, planted: &str, expectation: &str) {
@@ -333,15 +329,15 @@ fn detects_plaintext_clients_locked_out_early() {
 
 #[test]
 fn detects_manifest_written_before_the_snapshot() {
-    assert_violates(BACKUP_SCENARIO, "notes-down-first", "what counts as a backup is whole");
+    assert_violates(BACKUP_SCENARIO, "notes-down-first", "a stored backup is complete");
 }
 
 #[test]
 fn detects_revision_decrease_after_a_restore() {
-    assert_violates(BACKUP_SCENARIO, "revisions-go-back", "revisions go on after a restore");
+    assert_violates(BACKUP_SCENARIO, "revisions-go-back", "revisions keep rising after a restore");
 }
 
-const BACKUP_CONTENT_INVARIANT: &str = "a backup has what it promises";
+const BACKUP_CONTENT_INVARIANT: &str = "a backup matches its metadata";
 
 #[test]
 fn detects_pre_restore_backup_taken_too_late() {
@@ -439,7 +435,7 @@ fn detects_writes_archived_out_of_order() {
     let keys = [9, 13, 17, 21, 5].into_iter();
     let mut stories =
         keys.map(|keys| LOG_DRILL_SCENARIO.replace("5 keys", &format!("{keys} keys")));
-    let rule = "what was backed up can be restored".to_owned();
+    let rule = "every backup can be restored".to_owned();
     assert!(
         stories.any(|story| violated_invariants(&story, Some("in-another-order")).contains(&rule))
     );
@@ -462,6 +458,6 @@ fn detects_revision_decrease_after_a_second_restore() {
     assert_violates(
         REPEATED_RESTORE_SCENARIO,
         "same-distance-again",
-        "revisions go on after a restore",
+        "revisions keep rising after a restore",
     );
 }

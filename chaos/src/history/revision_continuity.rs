@@ -6,7 +6,7 @@
 use super::History;
 use crate::Violation;
 
-const RULE_NAME: &str = "revisions go on after a restore";
+const RULE_NAME: &str = "revisions keep rising after a restore";
 
 /// Returns a violation for the first response whose revision is below [`History::after`].
 #[must_use]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::{CheckResults, History, RecordedPut, UndecidedCheck};
 use crate::{Violation, traffic::ReceivedWrites};
 
-const RULE_NAME: &str = "who watches is told";
+const RULE_NAME: &str = "watches deliver every write";
 
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);

@@ -10,7 +10,7 @@ pub struct BackupsAreComplete;
 
 impl Invariant for BackupsAreComplete {
     fn name(&self) -> &'static str {
-        "what counts as a backup is whole"
+        "a stored backup is complete"
     }
 
     fn source(&self) -> &'static str {

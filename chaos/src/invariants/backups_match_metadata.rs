@@ -48,7 +48,7 @@ struct AppliedRevision {
 
 impl Invariant for BackupsMatchMetadata {
     fn name(&self) -> &'static str {
-        "a backup has what it promises"
+        "a backup matches its metadata"
     }
 
     fn source(&self) -> &'static str {

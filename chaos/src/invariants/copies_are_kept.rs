@@ -23,7 +23,7 @@ pub struct CopiesAreKept;
 
 impl Invariant for CopiesAreKept {
     fn name(&self) -> &'static str {
-        "no copy of the data is taken away that is needed"
+        "no needed copy of the data is removed"
     }
 
     fn source(&self) -> &'static str {

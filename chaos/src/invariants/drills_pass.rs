@@ -13,7 +13,7 @@ pub struct DrillsPass;
 
 impl Invariant for DrillsPass {
     fn name(&self) -> &'static str {
-        "what was backed up can be restored"
+        "every backup can be restored"
     }
 
     fn source(&self) -> &'static str {

@@ -28,7 +28,7 @@ pub struct ExternalMembersKeepMajority {
 
 impl Invariant for ExternalMembersKeepMajority {
     fn name(&self) -> &'static str {
-        "who was there before decides"
+        "external members keep their majority"
     }
 
     fn source(&self) -> &'static str {

@@ -27,7 +27,7 @@ pub struct PauseIsRespected {
 
 impl Invariant for PauseIsRespected {
     fn name(&self) -> &'static str {
-        "a cluster is left alone when its user says so"
+        "a paused cluster is not changed"
     }
 
     fn source(&self) -> &'static str {

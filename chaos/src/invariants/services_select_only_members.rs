@@ -12,7 +12,7 @@ pub struct ServicesSelectOnlyMembers;
 
 impl Invariant for ServicesSelectOnlyMembers {
     fn name(&self) -> &'static str {
-        "a user's Service leads to the members alone"
+        "a user's Service selects only members"
     }
 
     fn source(&self) -> &'static str {

@@ -23,7 +23,7 @@ pub struct UniqueDataIsKept {
 
 impl Invariant for UniqueDataIsKept {
     fn name(&self) -> &'static str {
-        "no volume is deleted that has what no other has"
+        "no volume with unique data is deleted"
     }
 
     fn source(&self) -> &'static str {

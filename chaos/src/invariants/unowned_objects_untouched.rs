@@ -13,7 +13,7 @@ pub struct UnownedObjectsUntouched;
 
 impl Invariant for UnownedObjectsUntouched {
     fn name(&self) -> &'static str {
-        "what belongs to somebody else is left alone"
+        "unowned objects are not changed"
     }
 
     fn source(&self) -> &'static str {
