@@ -56,12 +56,12 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
         Command::Status { name: Some(name), .. } => status::cluster_status(session, &name).await?,
         Command::Members { name } => members::list_members(session, &name).await?,
         Command::Approve { name, word, yes } => {
-            let confirm = |what: &str| yes || prompt_for_confirmation(what);
+            let confirm = |what: &str| ask_to_confirm(what, yes);
             approve_with_confirmation(session, &name, word.as_deref(), confirm, print_to_stderr)
                 .await?
         }
         Command::Restore { name, backup, yes, timeout } => {
-            let confirm = |what: &str| yes || prompt_for_confirmation(what);
+            let confirm = |what: &str| ask_to_confirm(what, yes);
             let timeout = timeout.map_or(Some(DEFAULT_TIMEOUT), |it| it.0);
             restore_with_timeout(session, &name, &backup, confirm, timeout, print_to_stderr).await?
         }
@@ -92,11 +92,11 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     print_to_stdout(text.trim_end())
 }
 
-/// Prompts for confirmation on the terminal. Returns `false` if stdin is not a terminal.
-fn prompt_for_confirmation(what: &str) -> bool {
-    if !io::stdin().is_terminal() {
+/// Prints the consequences, and prompts for confirmation if `--yes` is absent and stdin is a terminal.
+fn ask_to_confirm(what: &str, yes: bool) -> bool {
+    if yes || !io::stdin().is_terminal() {
         print_to_stderr(what);
-        return false;
+        return yes;
     }
     if write!(io::stderr(), "{what}. Continue? [y/N] ").is_err() {
         return false;

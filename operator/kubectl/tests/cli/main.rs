@@ -56,6 +56,7 @@ async fn approvals_that_can_lose_writes_need_confirmation() {
             run.assert_failed(&["can lose writes", "--yes"]);
             assert_eq!(mock.annotation(word), None, "{word}");
             run = mock.run_plugin(&format!("approve demo {word} --yes")).await;
+            assert!(run.stderr.contains("can lose writes"), "{}", run.stderr);
         }
         run.assert_succeeded();
         assert_eq!(mock.annotation(word).as_deref(), Some("1a/b"), "{word}");
