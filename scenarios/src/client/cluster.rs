@@ -19,7 +19,7 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the database quota follows the volume size. Otherwise the spec sets it to 1 GiB.
+    /// Whether the database quota follows the volume size. Otherwise it is 1 GiB, or 2 GiB if the scenario needs that.
     pub quota_follows: bool,
 }
 
@@ -70,11 +70,11 @@ pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }
 
-/// Raises the default quota in the spec of a joining cluster, which needs at least the quota of the cluster that it joins.
-pub(super) fn raise_quota_for_join(spec: &mut Value) {
-    let joins = spec.pointer("/bootstrap/join").is_some();
+/// Raises the default quota to etcd's if the scenario `writes_much`, or if the cluster joins one that has that quota.
+pub(super) fn raise_quota(spec: &mut Value, writes_much: bool) {
+    let is_needed = writes_much || spec.pointer("/bootstrap/join").is_some();
     let quota = spec.pointer_mut("/options/quotaBackendBytes");
-    if let Some(quota) = quota.filter(|it| joins && **it == DEFAULT_QUOTA_BYTES) {
+    if let Some(quota) = quota.filter(|it| is_needed && **it == DEFAULT_QUOTA_BYTES) {
         *quota = json!(ETCD_QUOTA_BYTES);
     }
 }

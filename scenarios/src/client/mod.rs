@@ -84,6 +84,8 @@ pub struct User {
     original_bootstrap: Mutex<Option<serde_json::Value>>,
     /// Whether a user-owned Service selects pods by a label.
     has_label_service: Mutex<bool>,
+    /// Whether the scenario writes too much data for the default quota.
+    pub(crate) writes_much: Mutex<bool>,
     placeholders: Mutex<manifests::PlaceholderHistory>,
     advice: Mutex<SimulatedUser>,
 }
@@ -113,6 +115,7 @@ impl User {
             etcd_user_secret: Mutex::default(),
             original_bootstrap: Mutex::default(),
             has_label_service: Mutex::default(),
+            writes_much: Mutex::default(),
             placeholders: Mutex::default(),
             advice: Mutex::default(),
             endpoint: Arc::new(Endpoint::new(world.clone(), namespace)),

@@ -25,7 +25,7 @@ impl User {
         let mut resource = self.cluster_manifest(cluster)?;
         if let Some(bootstrap) = bootstrap {
             resource.data["spec"]["bootstrap"] = bootstrap;
-            super::cluster::raise_quota_for_join(&mut resource.data["spec"]);
+            super::cluster::raise_quota(&mut resource.data["spec"], false);
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
         created.context("create the EtcdCluster")?;
@@ -96,6 +96,7 @@ impl User {
             "metadata": {"name": cluster.name, "namespace": self.namespace},
             "spec": cluster.spec(),
         });
+        super::cluster::raise_quota(&mut resource["spec"], *self.writes_much.lock());
         if let Some(image) = &self.image {
             resource["spec"]["image"] = json!(image);
         }

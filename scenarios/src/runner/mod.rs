@@ -95,6 +95,7 @@ pub async fn run_request(
     emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
+    *user.writes_much.lock() = scenario.writes_much();
     let mut run = ScenarioRun {
         user,
         scenario,

@@ -78,6 +78,17 @@ impl Scenario {
     pub(crate) fn instructions(&self) -> impl Iterator<Item = &Instruction> {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
+
+    /// Whether the scenario fills more than half of a 1 GiB quota.
+    pub(crate) fn writes_much(&self) -> bool {
+        let mebibytes = self.instructions().map(|it| match it {
+            Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
+                it.number().into()
+            }
+            _ => 0,
+        });
+        mebibytes.sum::<u64>() > 512
+    }
 }
 
 /// Client load, applied as soon as the cluster responds.
