@@ -5,9 +5,15 @@ use std::{fmt::Display, io, net::SocketAddr, path::PathBuf, process::ExitCode};
 use clap::{Args, Parser, Subcommand};
 use simulator::{
     etcd::Version,
-    serve::{ClusterSpec, ServeOptions, run_member, serve_with_hosts},
+    serve::{
+        ClusterSpec, PlaygroundOptions, ServeError, ServeOptions, playground, run_member,
+        serve_with_hosts,
+    },
 };
-use tokio::runtime::{Builder, Runtime};
+use tokio::{
+    runtime::{Builder, Runtime},
+    signal::unix::{SignalKind, signal},
+};
 
 /// A simulated Kubernetes cluster whose pods run simulated etcd.
 #[derive(Parser)]
@@ -19,11 +25,23 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Run a simulated Kubernetes cluster with the etcd operator and an S3 bucket, to try them with kubectl.
+    Playground(Playground),
     /// Run a simulated Kubernetes cluster in real time, for use with kubectl and operators.
     Serve(Serve),
     /// Run one simulated etcd member in real time, configured with etcd's flags and environment variables. Its data is
     /// lost on exit.
     Etcd(Member),
+}
+
+#[derive(Args)]
+struct Playground {
+    /// The address on which the API server listens, without authentication. Port 0 selects a free port.
+    #[arg(long, default_value = "127.0.0.1:0", value_name = "ADDRESS")]
+    listen: SocketAddr,
+    /// The kubeconfig file to write. It is removed on exit.
+    #[arg(long, default_value = "playground.kubeconfig", value_name = "PATH")]
+    kubeconfig: PathBuf,
 }
 
 #[derive(Args)]
@@ -68,9 +86,25 @@ fn main() -> ExitCode {
         Err(error) => return report_failure(format_args!("start a runtime: {error}")),
     };
     match Cli::parse().command {
+        Command::Playground(flags) => runtime
+            .block_on(run_playground(flags))
+            .map_or_else(report_failure, |()| ExitCode::SUCCESS),
         Command::Serve(flags) => run_serve(&runtime, flags),
         Command::Etcd(member) => run_etcd(&runtime, member),
     }
+}
+
+async fn run_playground(flags: Playground) -> Result<(), ServeError> {
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
+    let stop = async {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    };
+    let options = PlaygroundOptions { listen: flags.listen, kubeconfig: flags.kubeconfig };
+    playground(&options, &mut io::stdout(), stop).await
 }
 
 fn run_serve(runtime: &Runtime, flags: Serve) -> ExitCode {

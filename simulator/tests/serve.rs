@@ -1,5 +1,8 @@
 //! `simulator serve` as its users see it.
 
+#[path = "serve/playground.rs"]
+mod playground;
+
 use std::{
     fs,
     io::{Read, Write},

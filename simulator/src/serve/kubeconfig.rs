@@ -1,7 +1,8 @@
 //! Writes the kubeconfig for `simulator serve`. A file that this program did not write is never overwritten or removed.
 
 use std::{
-    fs, io,
+    fs,
+    io::{self, Write as _},
     net::SocketAddr,
     path::{Path, PathBuf},
 };
@@ -50,6 +51,33 @@ pub fn remove(path: &Path) {
     if ours {
         // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);
+    }
+}
+
+/// A kubeconfig that appears atomically, so that scripts can wait for it, and is removed on drop.
+pub(super) struct TemporaryKubeconfig(PathBuf);
+
+impl TemporaryKubeconfig {
+    pub(super) fn create(path: &Path, address: SocketAddr) -> Result<Self, KubeconfigError> {
+        let failed = |source| KubeconfigError::Write { path: path.to_owned(), source };
+        if !can_overwrite(path).map_err(failed)? {
+            return Err(KubeconfigError::SomebodyElses(path.to_owned()));
+        }
+        let mut draft = path.as_os_str().to_owned();
+        draft.push(format!(".{}.tmp", address.port()));
+        let mut file = fs::File::create_new(&draft).map_err(failed)?;
+        let written = file.write_all(render_kubeconfig(address).as_bytes());
+        if let Err(error) = written.and_then(|()| fs::rename(&draft, path)) {
+            let _ = fs::remove_file(&draft);
+            return Err(failed(error));
+        }
+        Ok(Self(path.to_owned()))
+    }
+}
+
+impl Drop for TemporaryKubeconfig {
+    fn drop(&mut self) {
+        remove(&self.0);
     }
 }
 

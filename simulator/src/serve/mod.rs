@@ -1,10 +1,11 @@
-//! Implements `simulator serve`, which runs a simulated cluster in real time for interactive use, and `simulator etcd`
-//! ([`run_member`]).
+//! Implements `simulator serve`, which runs a simulated cluster in real time for interactive use, `simulator
+//! playground` ([`playground()`]), which adds the operator, and `simulator etcd` ([`run_member`]).
 
 mod etcd;
 mod hosts;
 mod kubeconfig;
 mod member;
+mod playground;
 
 use std::{
     io::{self, Write},
@@ -23,6 +24,7 @@ pub use self::{
     hosts::HostsFileError,
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
+    playground::{PlaygroundOptions, playground},
 };
 pub use crate::compat::serve::*;
 use crate::{
@@ -55,7 +57,7 @@ pub struct ServeOptions {
     pub verbose: bool,
 }
 
-/// An error that stops `simulator serve`.
+/// An error that stops `simulator serve` or `simulator playground`.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The listen address is in use or does not belong to this machine.

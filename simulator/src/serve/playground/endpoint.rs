@@ -1,0 +1,147 @@
+//! The playground's API endpoint: a proxy for the simulated API server that adds port forwarding, and explains what
+//! the playground cannot do. Simulated runs do not use it.
+
+use std::{
+    convert::Infallible,
+    io,
+    net::{Ipv4Addr, SocketAddr},
+};
+
+use bytes::Bytes;
+use http::{HeaderValue, Request, Response, StatusCode, header};
+use http_body_util::{Either, Full};
+use hyper::{body::Incoming, client, server, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::sync::mpsc;
+
+use super::port_forward;
+use crate::{
+    kubernetes::api::ApiError,
+    net::{AcceptFuture, Listener, RealListener, Stream},
+    world::SimWorld,
+};
+
+/// The advice for users who try to reach a member in a way that is not simulated.
+pub(super) const USE_SHELL: &str =
+    "to run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
+
+const PIPE_BYTES: usize = 64 << 10;
+
+type ResponseBody = Either<Incoming, Full<Bytes>>;
+
+/// Serves the Kubernetes API to programs on this machine.
+#[derive(Clone)]
+pub(super) struct ApiEndpoint {
+    sim: SimWorld,
+    /// Hands in-memory connections to the API server.
+    api_server: mpsc::UnboundedSender<Stream>,
+}
+
+impl ApiEndpoint {
+    pub(super) fn new(sim: SimWorld) -> Self {
+        let (api_server, connections) = mpsc::unbounded_channel();
+        sim.world.serve_api_on(Box::new(PipeListener(connections)));
+        Self { sim, api_server }
+    }
+
+    /// Serves connections until the listener fails, and returns its error.
+    pub(super) async fn serve(self, mut listener: RealListener) -> io::Error {
+        loop {
+            let stream = match listener.accept().await {
+                Ok((stream, _)) => stream,
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
+                Err(error) => return error,
+            };
+            let endpoint = self.clone();
+            let service = service_fn(move |request| {
+                let endpoint = endpoint.clone();
+                async move {
+                    let response = endpoint.handle_request(request).await;
+                    Ok::<_, Infallible>(response.unwrap_or_else(|error| error_response(&error)))
+                }
+            });
+            let builder = server::conn::http1::Builder::new();
+            // Connection errors affect only that client and are ignored.
+            tokio::spawn(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
+        }
+    }
+
+    async fn handle_request(
+        &self,
+        request: Request<Incoming>,
+    ) -> Result<Response<ResponseBody>, ApiError> {
+        // There is no authentication, and any web page can open a WebSocket to a loopback address.
+        if request.headers().contains_key(header::ORIGIN) {
+            let message = "the playground rejects requests from web pages; use kubectl";
+            return Err(ApiError::new(403, "Forbidden", message));
+        }
+        let path = request.uri().path().to_owned();
+        let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
+        let ["api", "v1", "namespaces", namespace, "pods", rest @ ..] = segments.as_slice() else {
+            return self.proxy(request).await;
+        };
+        match rest {
+            [pod, "portforward"] => {
+                let response = port_forward::accept(&self.sim, namespace, pod, request)?;
+                Ok(response.map(Either::Right))
+            }
+            [_, verb @ ("exec" | "attach")] => Err(ApiError::bad_request(format!(
+                "the playground does not support `kubectl {verb}`; {USE_SHELL}"
+            ))),
+            [] | [_] => self.proxy(request).await.map(warn_about_new_pod),
+            _ => self.proxy(request).await,
+        }
+    }
+
+    /// Sends the request to the API server over a connection of its own, and streams the response back.
+    async fn proxy(&self, request: Request<Incoming>) -> Result<Response<ResponseBody>, ApiError> {
+        let (near, far) = tokio::io::duplex(PIPE_BYTES);
+        // If the API server is gone, the request fails below.
+        let _ = self.api_server.send(Stream::new(far));
+        let exchange = async {
+            let (mut sender, connection) =
+                client::conn::http1::handshake(TokioIo::new(near)).await?;
+            tokio::spawn(connection);
+            sender.send_request(request).await
+        };
+        let response = exchange.await.map_err(|error| {
+            let message = format!("failed to reach the simulated API server: {error}");
+            ApiError::new(503, "ServiceUnavailable", message)
+        })?;
+        Ok(response.map(Either::Left))
+    }
+}
+
+/// Adds a warning that kubectl prints, because a user's own pod fails to start with an error that does not say why.
+fn warn_about_new_pod(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
+    let warning = format!(
+        "299 - \"pods in the playground can run only etcd and backup agents; {USE_SHELL}\""
+    );
+    if response.status() == StatusCode::CREATED
+        && let Ok(warning) = HeaderValue::try_from(warning)
+    {
+        response.headers_mut().append(header::WARNING, warning);
+    }
+    response
+}
+
+fn error_response(error: &ApiError) -> Response<ResponseBody> {
+    let mut response = Response::new(Either::Right(Full::from(error.to_status().to_string())));
+    *response.status_mut() =
+        StatusCode::from_u16(error.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let json = HeaderValue::from_static("application/json");
+    response.headers_mut().insert(header::CONTENT_TYPE, json);
+    response
+}
+
+/// A listener whose connections arrive through a channel.
+struct PipeListener(mpsc::UnboundedReceiver<Stream>);
+
+impl Listener for PipeListener {
+    fn accept(&mut self) -> AcceptFuture<'_> {
+        Box::pin(async move {
+            let stream = self.0.recv().await.ok_or(io::ErrorKind::BrokenPipe)?;
+            Ok((stream, SocketAddr::from((Ipv4Addr::LOCALHOST, 0))))
+        })
+    }
+}

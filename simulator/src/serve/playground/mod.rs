@@ -1,0 +1,100 @@
+//! Implements `simulator playground`: a simulated cluster with the operator and an S3 bucket, in real time.
+//!
+//! Invariants: the API endpoint is the only real socket. Pods are on the simulated network, so nothing that a user
+//! creates or forwards to can reach this machine's ports or run its programs.
+
+mod cluster;
+mod endpoint;
+mod port_forward;
+
+use std::{
+    io::{self, Write},
+    net::SocketAddr,
+    path::{self, Path, PathBuf},
+    pin::pin,
+};
+
+use self::cluster::{BUCKET, ClusterThread, S3_HOST, S3_PORT, S3_SECRET};
+use super::{ServeError, kubeconfig::TemporaryKubeconfig};
+
+/// Configuration for [`playground`].
+#[derive(Clone, Debug)]
+pub struct PlaygroundOptions {
+    /// The address on which the API server listens. Port 0 selects a free port.
+    pub listen: SocketAddr,
+    /// The path of the kubeconfig to write.
+    pub kubeconfig: PathBuf,
+}
+
+/// Runs a simulated three-node cluster with the operator until `stop` completes. Several can run in one process.
+///
+/// The kubeconfig appears atomically once the operator is ready, and is removed on return.
+///
+/// # Errors
+/// If the cluster cannot start, or crashes.
+pub async fn playground(
+    options: &PlaygroundOptions,
+    out: &mut (dyn Write + Send),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServeError> {
+    let mut stop = pin!(stop);
+    let mut cluster = ClusterThread::spawn(options.listen)?;
+    let address = tokio::select! {
+        () = &mut stop => return cluster.stop().await,
+        address = cluster.wait_until_ready() => address?,
+    };
+    let kubeconfig = TemporaryKubeconfig::create(&options.kubeconfig, address)?;
+    // Keep serving even if the output is closed.
+    let _ = print_banner(out, address, &options.kubeconfig);
+    tokio::select! {
+        () = stop => {}
+        error = cluster.wait_for_failure() => return Err(error),
+    }
+    drop(kubeconfig);
+    cluster.stop().await?;
+    let _ = writeln!(out, "\nStopped the playground and removed {}.", options.kubeconfig.display());
+    Ok(())
+}
+
+fn print_banner(out: &mut dyn Write, address: SocketAddr, kubeconfig: &Path) -> io::Result<()> {
+    // The second terminal may be in another directory.
+    let kubeconfig = quote_for_shell(&path::absolute(kubeconfig)?.to_string_lossy());
+    writeln!(
+        out,
+        r#"A simulated Kubernetes cluster with the etcd operator is running at http://{address}.
+In another terminal, in the checkout:
+
+  export KUBECONFIG={kubeconfig}
+  cargo build --bin kubectl-etcd && export PATH="$PWD/target/debug:$PATH"
+  kubectl apply -f examples/backup-volume.yaml
+  kubectl wait --for=condition=Ready etcdcluster/demo --timeout=2m
+  kubectl etcd shell demo -- etcdctl put greeting hello
+  kubectl etcd backup demo
+
+To back up to the simulated S3 bucket instead of the volume:
+
+  kubectl patch etcdcluster demo --type merge -p '{{"spec": {{"backup": {{"store": {{"volume": null, "s3":
+    {{"endpoint": "http://{S3_HOST}:{S3_PORT}", "bucket": "{BUCKET}", "credentialsSecretRef": {{"name": "{S3_SECRET}"}}}}}}}}}}}}'
+
+Ctrl-C stops the playground and discards all data."#
+    )?;
+    out.flush()
+}
+
+fn quote_for_shell(word: &str) -> String {
+    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-".contains(it)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quote_for_shell;
+
+    #[test]
+    fn a_path_is_quoted_only_if_the_shell_would_change_it() {
+        assert_eq!(quote_for_shell("/tmp/a-1.kubeconfig"), "/tmp/a-1.kubeconfig");
+        assert_eq!(quote_for_shell("/Ann's $files"), r"'/Ann'\''s $files'");
+    }
+}

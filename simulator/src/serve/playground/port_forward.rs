@@ -1,0 +1,166 @@
+//! Port forwarding to simulated pods, with the kubelet's WebSocket protocol `v4.channel.k8s.io`.
+//!
+//! The first byte of each message is its channel. A port has a data channel and an error channel, and the server
+//! starts each with the port number.
+
+use std::{io, net::SocketAddr, time::Duration};
+
+use bytes::Bytes;
+use futures::{SinkExt, StreamExt};
+use http::{HeaderMap, Request, Response, StatusCode, header};
+use http_body_util::Full;
+use hyper::{body::Incoming, upgrade::Upgraded};
+use hyper_util::rt::TokioIo;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::timeout,
+};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{self, Message, handshake::derive_accept_key, protocol::Role},
+};
+
+use super::endpoint::USE_SHELL;
+use crate::{
+    kubernetes::api::{ApiError, resource::PODS},
+    net::{BoxFuture, Stream},
+    world::SimWorld,
+};
+
+const PROTOCOL: &str = "v4.channel.k8s.io";
+const DATA_CHANNEL: u8 = 0;
+const ERROR_CHANNEL: u8 = 1;
+const READ_BYTES: usize = 32 << 10;
+/// The time that a client has to acknowledge the end of the stream.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
+
+/// Answers a `portforward` request, and forwards in the background once the connection is upgraded.
+pub(super) fn accept(
+    sim: &SimWorld,
+    namespace: &str,
+    pod: &str,
+    request: Request<Incoming>,
+) -> Result<Response<Full<Bytes>>, ApiError> {
+    let accept_key = negotiate(request.headers())?;
+    let port = parse_port(request.uri().query().unwrap_or_default())?;
+    let connection = connect_to_pod(sim, namespace, pod, port)?;
+    tokio::spawn(async move {
+        let Ok(upgraded) = hyper::upgrade::on(request).await else { return };
+        let mut socket = Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
+        // An error means that the client is gone.
+        let _ = forward(&mut socket, port, connection).await;
+        let _ = timeout(CLOSE_TIMEOUT, close(socket)).await;
+    });
+    let response = Response::builder()
+        .status(StatusCode::SWITCHING_PROTOCOLS)
+        .header(header::CONNECTION, "Upgrade")
+        .header(header::UPGRADE, "websocket")
+        .header(header::SEC_WEBSOCKET_ACCEPT, accept_key)
+        .header(header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL);
+    let response = response.body(Full::default());
+    response.map_err(|error| ApiError::new(500, "InternalError", error.to_string()))
+}
+
+/// Returns the `Sec-WebSocket-Accept` value if the client offers [`PROTOCOL`]. kubectl offers only SPDY.
+fn negotiate(headers: &HeaderMap) -> Result<String, ApiError> {
+    let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
+    let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
+    match headers.get(header::SEC_WEBSOCKET_KEY) {
+        Some(key) if offers.any(|it| it.trim() == PROTOCOL) => {
+            Ok(derive_accept_key(key.as_bytes()))
+        }
+        _ => Err(ApiError::bad_request(format!(
+            "the playground does not support `kubectl port-forward` (SPDY); {USE_SHELL}"
+        ))),
+    }
+}
+
+fn parse_port(query: &str) -> Result<u16, ApiError> {
+    let ports: Vec<&str> = query.split('&').filter_map(|it| it.strip_prefix("ports=")).collect();
+    match ports.join(",").parse() {
+        Ok(port) if port > 0 => Ok(port),
+        _ => Err(ApiError::bad_request(
+            "the playground forwards one port per request; set `ports` to one port number",
+        )),
+    }
+}
+
+/// Starts a connection to the pod from its node, which NetworkPolicies do not block.
+fn connect_to_pod(
+    sim: &SimWorld,
+    namespace: &str,
+    name: &str,
+    port: u16,
+) -> Result<BoxFuture<io::Result<Stream>>, ApiError> {
+    let pod = sim.world.with_api(|api| api.get(&PODS, namespace, name));
+    let pod = pod.ok_or_else(|| ApiError::not_found(&PODS, name))?;
+    let node = pod["spec"]["nodeName"].as_str().and_then(|node| sim.pods.node_host(node));
+    let (Some(node), Some(host)) = (node, sim.pods.host_of(namespace, name)) else {
+        return Err(ApiError::bad_request(format!("pod {name} is not running")));
+    };
+    let net = sim.world.net();
+    let connection = net.connect(node, SocketAddr::new(net.ip(host), port));
+    let uid = pod["metadata"]["uid"].as_str().unwrap_or_default();
+    let context = format!("error forwarding port {port} to pod {name}_{namespace}, uid {uid}");
+    Ok(Box::pin(async move {
+        connection.await.map_err(|error| {
+            let why = error.kind();
+            io::Error::new(why, format!("{context}: dial tcp4 127.0.0.1:{port}: connect: {why}"))
+        })
+    }))
+}
+
+async fn forward(
+    socket: &mut Socket,
+    port: u16,
+    connection: BoxFuture<io::Result<Stream>>,
+) -> tungstenite::Result<()> {
+    for channel in [DATA_CHANNEL, ERROR_CHANNEL] {
+        socket.send(message(channel, &port.to_le_bytes())).await?;
+    }
+    match connection.await {
+        Ok(stream) => relay(socket, stream).await,
+        Err(error) => socket.send(message(ERROR_CHANNEL, error.to_string().as_bytes())).await,
+    }
+}
+
+/// Copies data in both directions until either side closes. A full buffer in one direction does not block the other.
+async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
+    let (mut to_client, mut from_client) = socket.split();
+    let (mut from_pod, mut to_pod) = tokio::io::split(pod);
+    let upstream = async {
+        while let Some(received) = from_client.next().await {
+            if let Message::Binary(bytes) = received?
+                && let Some(data) = bytes.strip_prefix(&[DATA_CHANNEL])
+            {
+                to_pod.write_all(data).await?;
+            }
+        }
+        Ok(())
+    };
+    let downstream = async {
+        let mut buffer = vec![0; READ_BYTES];
+        loop {
+            match from_pod.read(&mut buffer).await? {
+                0 => return Ok(()),
+                length => to_client.send(message(DATA_CHANNEL, &buffer[..length])).await?,
+            }
+        }
+    };
+    tokio::select! {
+        result = upstream => result,
+        result = downstream => result,
+    }
+}
+
+/// Closes the socket and reads what is left: unread data would cause a TCP reset, which can discard the last message.
+async fn close(mut socket: Socket) {
+    let _ = socket.close(None).await;
+    while let Some(Ok(_)) = socket.next().await {}
+}
+
+fn message(channel: u8, data: &[u8]) -> Message {
+    Message::binary([&[channel], data].concat())
+}
