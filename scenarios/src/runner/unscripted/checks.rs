@@ -99,8 +99,12 @@ impl ScenarioRun<'_> {
         let began = self.user.elapsed();
         self.poll_until_done(expectation, async |run| {
             let (observed, resource) = run.observed_cluster()?;
-            // While it rejects the spec, the operator does not finish a resize or a join.
-            let keeps_members = spec::spec_rejection(&run.oracles.object).is_some()
+            // While it rejects the spec, the operator does not finish a resize or a join. Nor does it finish a join
+            // before an edit that waits for the maintenance window.
+            let join_waits = !observed.others.is_empty()
+                && observed.pods.len() == resource.wanted as usize
+                && resource.conditions.iter().any(|it| it.reason == "OutsideWindow");
+            let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
                 && observed.pods.iter().all(|pod| pod.ready);
             if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
                 return Ok(run.dead_end_or_stuck(observed, resource));
