@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "28"
+    etcd.etcd.io/crd-revision: "29"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -47,10 +47,10 @@ spec:
         properties:
           spec:
             default: {}
-            description: Desired state of the etcd cluster.
+            description: Desired state of the etcd cluster. An object.
             properties:
               backup:
-                description: Backup configuration of the cluster.
+                description: Backup configuration of the cluster. An object.
                 nullable: true
                 properties:
                   compression:
@@ -94,6 +94,7 @@ spec:
                           Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret key of any one of them decrypts the
                           backups. A list.
                         items:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -101,7 +102,7 @@ spec:
                   identitySecretRef:
                     description: >-
                       Secret with `age-keygen` key files, used to decrypt backups for drills and
-                      restores. Not needed to take backups.
+                      restores. Not needed to take backups. An object.
                     nullable: true
                     properties:
                       name:
@@ -153,7 +154,7 @@ spec:
                           credentialsSecretRef:
                             description: |-
                               Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
-                              certificates.
+                              certificates. An object.
                             properties:
                               name:
                                 description: Name of the Secret. A string.
@@ -185,7 +186,7 @@ spec:
                           credentialsSecretRef:
                             description: |-
                               Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
-                              ca.crt holds custom CA certificates.
+                              ca.crt holds custom CA certificates. An object.
                             properties:
                               name:
                                 description: Name of the Secret. A string.
@@ -226,7 +227,7 @@ spec:
                           credentialsSecretRef:
                             description: |-
                               Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
-                              key ca.crt holds custom CA certificates.
+                              key ca.crt holds custom CA certificates. An object.
                             properties:
                               name:
                                 description: Name of the Secret. A string.
@@ -301,6 +302,7 @@ spec:
                           Client URLs of the running cluster, for example http://etcd.shop.svc:2379. One is enough: the other members are
                           discovered from it. A list.
                         items:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -309,7 +311,7 @@ spec:
                     description: The backup to restore. Ignored once the cluster has been bootstrapped.
                     properties:
                       backupRef:
-                        description: An EtcdBackup in the same namespace.
+                        description: An EtcdBackup in the same namespace. An object.
                         nullable: true
                         properties:
                           name:
@@ -340,7 +342,7 @@ spec:
                       identitySecretRef:
                         description: >-
                           Secret with the `age-keygen` key files that decrypt the backup. Defaults to
-                          `spec.backup.identitySecretRef`.
+                          `spec.backup.identitySecretRef`. An object.
                         nullable: true
                         properties:
                           name:
@@ -365,7 +367,7 @@ spec:
                               credentialsSecretRef:
                                 description: |-
                                   Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
-                                  certificates.
+                                  certificates. An object.
                                 properties:
                                   name:
                                     description: Name of the Secret. A string.
@@ -397,7 +399,7 @@ spec:
                               credentialsSecretRef:
                                 description: |-
                                   Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
-                                  ca.crt holds custom CA certificates.
+                                  ca.crt holds custom CA certificates. An object.
                                 properties:
                                   name:
                                     description: Name of the Secret. A string.
@@ -438,7 +440,7 @@ spec:
                               credentialsSecretRef:
                                 description: |-
                                   Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
-                                  key ca.crt holds custom CA certificates.
+                                  key ca.crt holds custom CA certificates. An object.
                                 properties:
                                   name:
                                     description: Name of the Secret. A string.
@@ -516,11 +518,13 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         description: Labels to add.
                         type: object
@@ -554,7 +558,7 @@ spec:
                       Windows in which maintenance may start. By default there are none, and each operation needs an approval
                       annotation. A list.
                     items:
-                      description: A recurring maintenance window.
+                      description: A recurring maintenance window. An object.
                       properties:
                         duration:
                           description: Length of the window, for example `4h` or `90m`. A string.
@@ -575,7 +579,7 @@ spec:
               networkPolicy:
                 description: |-
                   Creates a NetworkPolicy that allows only members to reach the peer port, and only the listed sources to reach
-                  the other ports. If unset, none is created.
+                  the other ports. If unset, none is created. An object.
                 nullable: true
                 properties:
                   clientsFrom:
@@ -587,9 +591,12 @@ spec:
                         ipBlock:
                           properties:
                             cidr:
+                              description: A string.
                               x-kubernetes-preserve-unknown-fields: true
                             except:
+                              description: A list.
                               items:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
@@ -597,14 +604,19 @@ spec:
                         namespaceSelector:
                           properties:
                             matchExpressions:
+                              description: A list.
                               items:
                                 properties:
                                   key:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   operator:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   values:
+                                    description: A list.
                                     items:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -612,6 +624,7 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             matchLabels:
                               additionalProperties:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               type: object
                           type: object
@@ -619,14 +632,19 @@ spec:
                         podSelector:
                           properties:
                             matchExpressions:
+                              description: A list.
                               items:
                                 properties:
                                   key:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   operator:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   values:
+                                    description: A list.
                                     items:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -634,6 +652,7 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             matchLabels:
                               additionalProperties:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               type: object
                           type: object
@@ -650,9 +669,12 @@ spec:
                         ipBlock:
                           properties:
                             cidr:
+                              description: A string.
                               x-kubernetes-preserve-unknown-fields: true
                             except:
+                              description: A list.
                               items:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
@@ -660,14 +682,19 @@ spec:
                         namespaceSelector:
                           properties:
                             matchExpressions:
+                              description: A list.
                               items:
                                 properties:
                                   key:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   operator:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   values:
+                                    description: A list.
                                     items:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -675,6 +702,7 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             matchLabels:
                               additionalProperties:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               type: object
                           type: object
@@ -682,14 +710,19 @@ spec:
                         podSelector:
                           properties:
                             matchExpressions:
+                              description: A list.
                               items:
                                 properties:
                                   key:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   operator:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   values:
+                                    description: A list.
                                     items:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -697,6 +730,7 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             matchLabels:
                               additionalProperties:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               type: object
                           type: object
@@ -732,6 +766,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   flags:
                     additionalProperties:
+                      description: A string.
                       x-kubernetes-preserve-unknown-fields: true
                     description: |-
                       Additional etcd flags by name, for example `warning-apply-duration: 200ms`. The same name works for every etcd
@@ -781,33 +816,44 @@ spec:
                       nodeAffinity:
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: A list.
                             items:
                               properties:
                                 preference:
                                   properties:
                                     matchExpressions:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchFields:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
@@ -816,6 +862,7 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 weight:
+                                  description: A number.
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -823,31 +870,42 @@ spec:
                           requiredDuringSchedulingIgnoredDuringExecution:
                             properties:
                               nodeSelectorTerms:
+                                description: A list.
                                 items:
                                   properties:
                                     matchExpressions:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchFields:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
@@ -863,6 +921,7 @@ spec:
                       podAffinity:
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: A list.
                             items:
                               properties:
                                 podAffinityTerm:
@@ -870,14 +929,19 @@ spec:
                                     labelSelector:
                                       properties:
                                         matchExpressions:
+                                          description: A list.
                                           items:
                                             properties:
                                               key:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               operator:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               values:
+                                                description: A list.
                                                 items:
+                                                  description: A string.
                                                   x-kubernetes-preserve-unknown-fields: true
                                                 x-kubernetes-preserve-unknown-fields: true
                                             type: object
@@ -885,29 +949,39 @@ spec:
                                           x-kubernetes-preserve-unknown-fields: true
                                         matchLabels:
                                           additionalProperties:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           type: object
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchLabelKeys:
+                                      description: A list.
                                       items:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     mismatchLabelKeys:
+                                      description: A list.
                                       items:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     namespaceSelector:
                                       properties:
                                         matchExpressions:
+                                          description: A list.
                                           items:
                                             properties:
                                               key:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               operator:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               values:
+                                                description: A list.
                                                 items:
+                                                  description: A string.
                                                   x-kubernetes-preserve-unknown-fields: true
                                                 x-kubernetes-preserve-unknown-fields: true
                                             type: object
@@ -915,37 +989,48 @@ spec:
                                           x-kubernetes-preserve-unknown-fields: true
                                         matchLabels:
                                           additionalProperties:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           type: object
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     namespaces:
+                                      description: A list.
                                       items:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     topologyKey:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 weight:
+                                  description: A number.
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: A list.
                             items:
                               properties:
                                 labelSelector:
                                   properties:
                                     matchExpressions:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
@@ -953,29 +1038,39 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchLabels:
                                       additionalProperties:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       type: object
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 matchLabelKeys:
+                                  description: A list.
                                   items:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 mismatchLabelKeys:
+                                  description: A list.
                                   items:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 namespaceSelector:
                                   properties:
                                     matchExpressions:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
@@ -983,15 +1078,19 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchLabels:
                                       additionalProperties:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       type: object
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 namespaces:
+                                  description: A list.
                                   items:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 topologyKey:
+                                  description: A string.
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -1001,6 +1100,7 @@ spec:
                       podAntiAffinity:
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: A list.
                             items:
                               properties:
                                 podAffinityTerm:
@@ -1008,14 +1108,19 @@ spec:
                                     labelSelector:
                                       properties:
                                         matchExpressions:
+                                          description: A list.
                                           items:
                                             properties:
                                               key:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               operator:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               values:
+                                                description: A list.
                                                 items:
+                                                  description: A string.
                                                   x-kubernetes-preserve-unknown-fields: true
                                                 x-kubernetes-preserve-unknown-fields: true
                                             type: object
@@ -1023,29 +1128,39 @@ spec:
                                           x-kubernetes-preserve-unknown-fields: true
                                         matchLabels:
                                           additionalProperties:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           type: object
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchLabelKeys:
+                                      description: A list.
                                       items:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     mismatchLabelKeys:
+                                      description: A list.
                                       items:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     namespaceSelector:
                                       properties:
                                         matchExpressions:
+                                          description: A list.
                                           items:
                                             properties:
                                               key:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               operator:
+                                                description: A string.
                                                 x-kubernetes-preserve-unknown-fields: true
                                               values:
+                                                description: A list.
                                                 items:
+                                                  description: A string.
                                                   x-kubernetes-preserve-unknown-fields: true
                                                 x-kubernetes-preserve-unknown-fields: true
                                             type: object
@@ -1053,37 +1168,48 @@ spec:
                                           x-kubernetes-preserve-unknown-fields: true
                                         matchLabels:
                                           additionalProperties:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           type: object
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     namespaces:
+                                      description: A list.
                                       items:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       x-kubernetes-preserve-unknown-fields: true
                                     topologyKey:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 weight:
+                                  description: A number.
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: A list.
                             items:
                               properties:
                                 labelSelector:
                                   properties:
                                     matchExpressions:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
@@ -1091,29 +1217,39 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchLabels:
                                       additionalProperties:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       type: object
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 matchLabelKeys:
+                                  description: A list.
                                   items:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 mismatchLabelKeys:
+                                  description: A list.
                                   items:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 namespaceSelector:
                                   properties:
                                     matchExpressions:
+                                      description: A list.
                                       items:
                                         properties:
                                           key:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           operator:
+                                            description: A string.
                                             x-kubernetes-preserve-unknown-fields: true
                                           values:
+                                            description: A list.
                                             items:
+                                              description: A string.
                                               x-kubernetes-preserve-unknown-fields: true
                                             x-kubernetes-preserve-unknown-fields: true
                                         type: object
@@ -1121,15 +1257,19 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                     matchLabels:
                                       additionalProperties:
+                                        description: A string.
                                         x-kubernetes-preserve-unknown-fields: true
                                       type: object
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 namespaces:
+                                  description: A list.
                                   items:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 topologyKey:
+                                  description: A string.
                                   x-kubernetes-preserve-unknown-fields: true
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -1141,8 +1281,10 @@ spec:
                   imagePullSecrets:
                     description: Secrets for pulling the etcd image. A list.
                     items:
+                      description: An object.
                       properties:
                         name:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
@@ -1151,11 +1293,13 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         description: Labels to add.
                         type: object
@@ -1163,6 +1307,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   nodeSelector:
                     additionalProperties:
+                      description: A string.
                       x-kubernetes-preserve-unknown-fields: true
                     description: Labels that a node must have to run a member.
                     type: object
@@ -1178,67 +1323,92 @@ spec:
                       appArmorProfile:
                         properties:
                           localhostProfile:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           type:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       fsGroup:
+                        description: A number.
                         x-kubernetes-preserve-unknown-fields: true
                       fsGroupChangePolicy:
+                        description: A string.
                         x-kubernetes-preserve-unknown-fields: true
                       runAsGroup:
+                        description: A number.
                         x-kubernetes-preserve-unknown-fields: true
                       runAsNonRoot:
+                        description: true or false.
                         x-kubernetes-preserve-unknown-fields: true
                       runAsUser:
+                        description: A number.
                         x-kubernetes-preserve-unknown-fields: true
                       seLinuxChangePolicy:
+                        description: A string.
                         x-kubernetes-preserve-unknown-fields: true
                       seLinuxOptions:
                         properties:
                           level:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           role:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           type:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           user:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       seccompProfile:
                         properties:
                           localhostProfile:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           type:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       supplementalGroups:
+                        description: A list.
                         items:
+                          description: A number.
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                       supplementalGroupsPolicy:
+                        description: A string.
                         x-kubernetes-preserve-unknown-fields: true
                       sysctls:
+                        description: A list.
                         items:
+                          description: An object.
                           properties:
                             name:
+                              description: A string.
                               x-kubernetes-preserve-unknown-fields: true
                             value:
+                              description: A string.
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                       windowsOptions:
                         properties:
                           gmsaCredentialSpec:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           gmsaCredentialSpecName:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           hostProcess:
+                            description: true or false.
                             x-kubernetes-preserve-unknown-fields: true
                           runAsUserName:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
@@ -1256,14 +1426,19 @@ spec:
                     items:
                       properties:
                         effect:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         key:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         operator:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         tolerationSeconds:
+                          description: A number.
                           x-kubernetes-preserve-unknown-fields: true
                         value:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -1277,14 +1452,19 @@ spec:
                         labelSelector:
                           properties:
                             matchExpressions:
+                              description: A list.
                               items:
                                 properties:
                                   key:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   operator:
+                                    description: A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                   values:
+                                    description: A list.
                                     items:
+                                      description: A string.
                                       x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -1292,25 +1472,34 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             matchLabels:
                               additionalProperties:
+                                description: A string.
                                 x-kubernetes-preserve-unknown-fields: true
                               type: object
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         matchLabelKeys:
+                          description: A list.
                           items:
+                            description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         maxSkew:
+                          description: A number.
                           x-kubernetes-preserve-unknown-fields: true
                         minDomains:
+                          description: A number.
                           x-kubernetes-preserve-unknown-fields: true
                         nodeAffinityPolicy:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         nodeTaintsPolicy:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         topologyKey:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         whenUnsatisfiable:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -1323,20 +1512,26 @@ spec:
                   90 % of it.
                 properties:
                   claims:
+                    description: A list.
                     items:
+                      description: An object.
                       properties:
                         name:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         request:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   limits:
                     additionalProperties:
+                      description: A string or a number.
                       x-kubernetes-preserve-unknown-fields: true
                     type: object
                   requests:
                     additionalProperties:
+                      description: A string or a number.
                       x-kubernetes-preserve-unknown-fields: true
                     type: object
                 type: object
@@ -1346,7 +1541,7 @@ spec:
                 description: Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. A number.
                 type: integer
               storage:
-                description: Persistent storage of the members.
+                description: Persistent storage of the members. An object.
                 properties:
                   metadata:
                     description: >-
@@ -1355,11 +1550,13 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
+                          description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         description: Labels to add.
                         type: object
@@ -1385,7 +1582,7 @@ spec:
               tls:
                 description: |-
                   TLS for client and peer connections. If unset, connections are unencrypted, and anyone who can reach the ports
-                  can read and write all data.
+                  can read and write all data. An object.
                 nullable: true
                 properties:
                   clientCertificates:
@@ -1398,10 +1595,11 @@ spec:
                       Additional DNS names and IP addresses at which clients reach the cluster, for
                       example those of a load balancer. A list.
                     items:
+                      description: A string.
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   issuerRef:
-                    description: cert-manager issuer that signs the server certificate.
+                    description: cert-manager issuer that signs the server certificate. An object.
                     nullable: true
                     properties:
                       group:
@@ -1424,7 +1622,7 @@ spec:
                   secretRef:
                     description: |-
                       Secret with the server certificate, in cert-manager's layout: `tls.crt`, `tls.key` and, unless clients already
-                      trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster.
+                      trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster. An object.
                     nullable: true
                     properties:
                       name:
@@ -1442,8 +1640,8 @@ spec:
               version:
                 default: "3.6.17"
                 description: |-
-                  Version of etcd, for example 3.6.17. It may be changed to any patch release, and to the next or the
-                  previous minor release; members are then restarted one at a time. A string.
+                  Version of etcd, for example 3.6.17. It may be changed to any supported patch release, and to the next or
+                  the previous minor release; members are then restarted one at a time. A string.
                 x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true

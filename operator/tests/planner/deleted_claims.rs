@@ -272,7 +272,7 @@ fn a_recovery_retains_a_volume_in_use_despite_a_wrong_record() {
     for is_deleted in [false, true] {
         let (desired, mut observed) = read(
             "want 5 on 3.5.21 bootstrapped
-             word c/0
+             word c/1
              demo-0 voter alone term 3 index 42
              demo-1 voter down
              demo-2 voter down\n claim 2 other
