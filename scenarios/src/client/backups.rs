@@ -122,7 +122,7 @@ impl User {
             return Ok(None);
         };
         let now = self.cluster_id(&name).await?;
-        Ok((now == id || now.is_empty()).then(|| format!("no cluster ID has replaced {id} yet")))
+        Ok((now == id || now.is_empty()).then(|| format!("no new cluster ID yet (old ID: {id})")))
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {

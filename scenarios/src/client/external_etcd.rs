@@ -111,7 +111,7 @@ impl User {
         }
         Err(WorldOperationError::Kubernetes {
             doing: "find the external members in status.members".to_owned(),
-            why: format!("they are not listed as voters after {STATUS_TIMEOUT:?}"),
+            why: format!("the external members are not listed as voters after {STATUS_TIMEOUT:?}"),
         })
     }
 

@@ -36,7 +36,7 @@ impl User {
             let revision = read_revision(&name, &mut client).await?;
             if revision < newest {
                 return Ok(Some(format!(
-                    "{name} is at revision {revision}, behind the other members at {newest}"
+                    "{name} is at revision {revision}, but another member is at revision {newest}"
                 )));
             }
             let response = await_response(&name, client.hash_kv(newest)).await?;

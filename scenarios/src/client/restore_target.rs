@@ -122,7 +122,7 @@ impl User {
         }
         let age = self.elapsed().saturating_sub(at);
         Ok((age < STATUS_UPDATE_DELAY)
-            .then(|| "the restore target is too recent for the status to cover it".to_owned()))
+            .then(|| "status.backup.continuous does not cover the restore target yet".to_owned()))
     }
 
     /// Deletes all keys and compacts the history, then requests a restore to the recorded target.

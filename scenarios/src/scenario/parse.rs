@@ -169,7 +169,8 @@ impl<'a> ScenarioParser<'a> {
             Statement::OwnedPodsOnly => self.surroundings.installed.owned_pods_only = true,
             Statement::Environment(setting) => {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
-                    let why = format!("an earlier line says `{earlier}`: remove one of them");
+                    let why =
+                        format!("an earlier line says `{earlier}`: remove one of the two lines");
                     self.reject(line, why);
                 }
             }

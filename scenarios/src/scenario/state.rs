@@ -170,7 +170,8 @@ impl ScenarioState {
     }
 
     pub(super) fn require_unscripted(&self) -> Result<(), String> {
-        let why = "this needs the oracles: add the line `unscripted` before the first step";
+        let why =
+            "only unscripted scenarios allow this line: add `unscripted` before the first step";
         ensure(self.unscripted, why)
     }
 
@@ -192,7 +193,9 @@ impl ScenarioState {
         match expectation {
             Expectation::Beside { count, .. } => {
                 let size = self.require_second_cluster()?;
-                let why = format!("the second cluster's desired size is {size} at this point");
+                let why = format!(
+                    "the second cluster's desired size is {size} at this point, not {count}"
+                );
                 ensure(*count == size, &why)
             }
             Expectation::Members { count, .. } => {
@@ -279,7 +282,10 @@ impl ScenarioState {
     /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
-        ensure(count == size, &format!("the cluster's desired size is {size} at this point"))?;
+        ensure(
+            count == size,
+            &format!("the cluster's desired size is {size} at this point, not {count}"),
+        )?;
         ensure(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
         let why = "the cluster still has external members at this point: add `remove the external members` first";
         ensure(!self.guest || size == 0, why)
@@ -301,7 +307,7 @@ impl ScenarioState {
     }
 
     fn require_traffic(&self) -> Result<(), String> {
-        let why = "this needs client traffic: add a `traffic:` line before the first step";
+        let why = "this line needs client traffic: add a `traffic:` line before the first step";
         ensure(self.traffic, why)
     }
 

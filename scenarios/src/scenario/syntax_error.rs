@@ -51,7 +51,7 @@ pub(super) fn syntax_diagnostic(
     let mut diagnostic = Diagnostic::new(number, column, length, text, message);
     diagnostic.label = match mismatch.expected.len() {
         0..=3 => format!("expected {expected}"),
-        _ => "no sentence pattern continues like this".to_owned(),
+        _ => "no sentence pattern matches from here on".to_owned(),
     };
     diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
     diagnostic.allowed = matching_patterns(words, mismatch, place);

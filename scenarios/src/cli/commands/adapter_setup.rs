@@ -27,7 +27,7 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
         let path = path.display();
         return Err(bad_input(format!(
             "{path}: the `cannot` entry `{entry}` does not match the start of any sentence: \
-             `scenarios language` lists them"
+             `scenarios language` lists all sentences"
         )));
     }
     Ok(Arc::new(adapter))

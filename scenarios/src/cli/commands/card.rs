@@ -154,7 +154,7 @@ async fn execute_runs(
 ) -> Result<(), CommandError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
-    eprintln!("{left} runs in real time, {jobs} in parallel");
+    eprintln!("starting {left} runs in real time, {jobs} in parallel");
     let one_by_one = stream::iter(runs).then(async |run| {
         sleep(START_INTERVAL).await;
         run

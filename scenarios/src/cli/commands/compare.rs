@@ -60,7 +60,9 @@ impl SoakRun {
         };
         let lines = journal::read_log(folder).map_err(|error| read_error(error.to_string()))?;
         let start = lines.iter().rposition(|line| line["what"] == "begin");
-        let start = start.ok_or_else(|| read_error("no soak run was started there".to_owned()))?;
+        let start = start.ok_or_else(|| {
+            read_error("soak.jsonl does not record the start of a soak run".to_owned())
+        })?;
         let soak = &lines[start..];
         let last = |of: &[&str]| {
             let mut found = soak.iter().filter(|line| of.iter().any(|what| line["what"] == *what));

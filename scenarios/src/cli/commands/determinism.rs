@@ -29,7 +29,7 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
         let hashes = run_twice(&options.scenario, seed, &traces)?;
         progress.clear();
         if hashes[0] != hashes[1] {
-            println!("seed {seed}: {} in one process, {} in another", hashes[0], hashes[1]);
+            println!("seed {seed}: trace hashes {} and {} differ", hashes[0], hashes[1]);
             print_divergence(&traces);
             println!("NONDETERMINISM  {}", options.scenario);
             return Ok(Verdict::Nondeterminism);
@@ -42,7 +42,7 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
         }
     }
     println!(
-        "PASS  {}: {} seeds, each the same in two processes, all different",
+        "PASS  {}: {} seeds, each with a distinct trace that a second process reproduced",
         options.scenario, options.seeds
     );
     Ok(Verdict::Pass)

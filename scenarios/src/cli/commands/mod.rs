@@ -182,18 +182,18 @@ fn print_language_reference() {
         println!();
     }
     println!(
-        "MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0; so is PEER."
+        "MEMBER and PEER are `the leader`, `a follower`, `a learner` or `member N` (N starts at 0)."
     );
     println!(
-        "It may also be a group, in which each member is hit separately: `N followers`, `a \
+        "MEMBER may also be a group, in which each member is hit separately: `N followers`, `a \
          majority` (with the leader), `a zone` (the leader's), `all members`."
     );
     println!(
-        "`any member` is chosen by the seed; `the leader or any member` and the like fall back to it."
+        "`any member` is chosen by the seed; add `or any member` to a role, such as `the leader`, as a fallback."
     );
     println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
     println!(
-        "YAML is a mapping on one line. It and VALUE may contain placeholders; see docs/harness/search.md."
+        "YAML is a mapping on one line. YAML and VALUE may contain placeholders; see docs/harness/search.md."
     );
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."

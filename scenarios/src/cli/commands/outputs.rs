@@ -88,8 +88,8 @@ impl<'a> RunOutputs<'a> {
         let Some(path) = &self.options.history else { return Ok(()) };
         if histories.is_empty() && self.without_history.insert(subject.scenario.clone()) {
             eprintln!(
-                "warning: --history: {} recorded no client operations; a scenario needs a \
-                 `traffic:` line and a running cluster for that",
+                "warning: --history: {} recorded no client operations; recording requires a \
+                 `traffic:` line and a running cluster",
                 subject.scenario
             );
         }

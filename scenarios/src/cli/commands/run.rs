@@ -154,7 +154,7 @@ fn validate_options(options: &Run) -> Result<(), CommandError> {
     } else if options.page.is_some() && options.seeds > 1 {
         "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` runs one scenario at a time, once: a seed does not determine \
+        "`--world process` accepts only one scenario and one seed: a seed does not determine \
          real-time behaviour"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace: the requests in a real cluster cannot be recorded; \

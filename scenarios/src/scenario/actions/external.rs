@@ -95,7 +95,7 @@ static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
 
 pub static USE_ISSUER: ActionDefinition = ActionDefinition {
     words: "issue the certificate with cert-manager",
-    meaning: "the user creates a CA Issuer and has it sign the members' certificate",
+    meaning: "the user creates a CA Issuer and uses it for the members' certificate",
     act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
     ..DEFAULT_CA_ACTION
 };

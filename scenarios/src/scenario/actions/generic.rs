@@ -78,7 +78,7 @@ pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
 
 pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value> on pod <ordinal>",
-    meaning: "the user annotates the member's pod with this ordinal",
+    meaning: "the user annotates the member pod that has this ordinal",
     act: |user, cluster, it| {
         let (key, value) = (it.annotation_key(), it.annotation_value());
         Box::pin(user.annotate_pod(&cluster.name, it.number(), key, value))
@@ -125,7 +125,7 @@ const DEFAULT_ADVICE_ACTION: ActionDefinition =
 
 pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
-    meaning: "from now on the user runs each command that a condition recommends, this long after reading it",
+    meaning: "from now on the user runs each command that a condition recommends, after this delay",
     act: |user, _, it| {
         let policy =
             AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: true };

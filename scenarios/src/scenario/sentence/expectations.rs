@@ -118,17 +118,17 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     sentence_with_slots(
         "expect the cluster converges within <duration>",
-        "it is Ready with its current spec, unless a condition rejects the spec",
+        "the cluster is Ready with its current spec, unless a condition rejects the spec",
         |values| parse_oracle(Oracle::Converges, values),
     ),
     sentence_with_slots(
         "expect a new backup succeeds within <duration>",
-        "an EtcdBackup that the user creates now completes, if the spec names a store that exists",
+        "the user creates an EtcdBackup, which must complete if the spec names a store that exists",
         |values| parse_oracle(Oracle::BackupSucceeds, values),
     ),
     sentence_with_slots(
         "expect the patch <yaml> has an effect within <duration>",
-        "the user patches the spec, and an object of the cluster changes or a condition rejects the spec",
+        "the user patches the spec; then an object of the cluster must change, or a condition must reject the spec",
         |values| match values {
             [Yaml(patch), rest @ ..] => parse_oracle(Oracle::EditHasEffect(patch.clone()), rest),
             _ => None,
@@ -136,7 +136,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     sentence_with_slots(
         "expect the same objects as a new cluster within <duration>",
-        "a second cluster that the user creates now with the current spec gets the same Kubernetes objects",
+        "the user creates a second cluster with the current spec; both must have the same Kubernetes objects",
         |values| parse_oracle(Oracle::SameAsNew, values),
     ),
     fixed_sentence(
@@ -156,7 +156,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     fixed_sentence(
         "expect the restore target is readable",
-        "every key recorded by `record a restore target` exists, with that value or a later \
+        "every key recorded by `record a restore target` exists, with the recorded value or a later \
          client write",
         Expectation::MomentReadable,
     ),

@@ -91,12 +91,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
     }),
     fixed_sentence(
         "worker nodes have the taint dedicated=etcd : NoSchedule",
-        "only pods with a toleration for it are scheduled",
+        "only pods that tolerate the taint are scheduled",
         Statement::Environment(Setting::Tainted),
     ),
     sentence_with_slots(
         "clock skew is up to <duration>",
-        "some clocks run ahead and some behind; kubelets use them for the timestamps in pod status",
+        "some clocks run ahead and some behind; kubelets use these clocks for the timestamps in pod status",
         |values| single_duration(values).map(Setting::ClockSkew).map(Statement::Environment),
     ),
     sentence_with_slots(
@@ -111,17 +111,17 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     sentence_with_slots(
         "network latency is up to <duration>",
-        "maximum one-way latency; the minimum is a fifth of it; 1ms by default",
+        "maximum one-way latency; the minimum is a fifth of the maximum; 1ms by default",
         |values| single_duration(values).map(Setting::Latency).map(Statement::Environment),
     ),
     sentence_with_slots(
         "the backup store takes <duration> per snapshot",
-        "time to upload or download a snapshot; a manifest or log file takes a hundredth of that",
+        "time to upload or download a snapshot; a manifest or log file takes 1% of this time",
         |values| single_duration(values).map(Setting::SnapshotTransfer).map(Statement::Environment),
     ),
     fixed_sentence(
         "two operators share a Lease",
-        "one leads and one stands by; a fault that kills or pauses the operator hits the leader",
+        "one replica is the leader and one is on standby; a fault that kills or pauses the operator hits the leader",
         Statement::Environment(Setting::TwoOperators),
     ),
 ];

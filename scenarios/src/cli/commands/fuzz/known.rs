@@ -79,7 +79,7 @@ impl Campaign<'_> {
 /// Builds the failure reported when a file marked `known to fail` passes. Each such file is a separate cause.
 fn unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
-    let what = format!("{file} is marked as known to fail, and passes");
+    let what = format!("{file} is marked as known to fail, but passes");
     let cause = Cause { verdict: verdict.clone(), what, rule: None, call: None };
     let symptom = Symptom { verdict, what: reason.clone() };
     Attempt { symptom, cause, reason: Some(reason), ..attempt }

@@ -15,7 +15,7 @@ pub(super) enum ShardError {
     Unreadable { path: PathBuf, source: io::Error },
     #[error("{0} contains no result-I-of-N.json; name the --out folder of `fuzz` or `ci`")]
     NoResult(PathBuf),
-    #[error("{path} is truncated or is not a result of this build ({source}); copy it again")]
+    #[error("{path} is truncated or is not a result of this build ({source}); copy the file again")]
     Damaged { path: PathBuf, source: serde_json::Error },
     #[error(
         "{path} is from build {build}, and this program is build {own}; run all shards and the \

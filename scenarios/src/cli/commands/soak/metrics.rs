@@ -94,7 +94,7 @@ impl SoakMetrics {
         for (name, help, count) in [
             (
                 "world_seconds",
-                "Soak time, on the world's clock, whose history has been checked",
+                "Duration of the checked client history, on the world's clock",
                 reached.world.as_secs(),
             ),
             ("episodes", "Completed fault episodes", reached.episodes),

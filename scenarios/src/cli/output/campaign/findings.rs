@@ -28,7 +28,7 @@ impl FailureEntry {
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
             let FuzzFailure { tried, faults, .. } = found;
-            details.push(format!("smallest of {tried} shrink attempts: {faults} faults"));
+            details.push(format!("shrunk to {faults} faults in {tried} attempts"));
         }
         if found.shrink_skipped {
             let note = "not shrunk: --shrink-total was used up; run `scenarios shrink` on the file";
@@ -114,7 +114,7 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
     // Rounded down, so that the report never overstates the share.
     let share = (landed * 100).checked_div(due).map(|share| format!(" ({share} %)"));
     let mut line =
-        format!("{landed} of {due} scheduled faults landed{}", share.unwrap_or_default());
+        format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
         line.push_str(&format!("; {} more were not yet due when a run failed", faults.not_due));
     }
