@@ -121,7 +121,7 @@ impl PodTemplate {
             spec["containers"] = json!([]);
         }
         if self.sidecars().any(|it| it["image"].is_null() || it["name"].is_null()) {
-            return Some("every container but etcd's needs a name and an image".to_owned());
+            return Some("every sidecar container needs a name and an image".to_owned());
         }
         strict_decode_error::<PodSpec>(&spec)
     }

@@ -244,7 +244,7 @@ impl Store {
             let named: Vec<&str> = named.filter(|(_, is)| *is).map(|(name, _)| name).collect();
             let named = match named[..] {
                 [] => String::new(),
-                _ => format!(", but has {}: set the unwanted ones to null", named.join(" and ")),
+                _ => format!(", but has {}: set the unwanted fields to null", named.join(" and ")),
             };
             errors
                 .push(format!("{path} must have exactly one of s3, gcs, azure and volume{named}"));

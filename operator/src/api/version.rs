@@ -86,7 +86,7 @@ pub enum VersionChangeError {
     /// The downgrade target is too old to run alongside the running version.
     #[error(
         "cannot downgrade etcd {from} to {to}, because {}.{} releases before {least} cannot run \
-         alongside it: set spec.version to {least} or later", least.major, least.minor
+         alongside {from}: set spec.version to {least} or later", least.major, least.minor
     )]
     TooLateBack {
         from: EtcdVersion,
@@ -271,7 +271,7 @@ impl EtcdVersion {
     pub fn known_issue_warning(self) -> Option<&'static str> {
         let (first, last) = HIGH_MEMORY_VERSIONS;
         (first..=last).contains(&self).then_some(
-            "etcd 3.6.5 to 3.6.8 need up to 2.6 times the memory when there are many watches; \
+            "etcd 3.6.5 to 3.6.8 need up to 2.6 times the usual memory when there are many watches; \
              this is fixed in 3.6.9",
         )
     }

@@ -166,7 +166,7 @@ async fn publish_event(
             Err(error) => return debug!(%error, "event not recorded"),
         }
     }
-    debug!("event not recorded: its name was taken at each attempt");
+    debug!("event not recorded: every generated Event name was already in use");
 }
 
 #[cfg(test)]

@@ -117,7 +117,8 @@ pub(super) async fn put_status(
                 != context.memory.starting_status(cluster) =>
         {
             context.memory.record_live_cluster(&live);
-            let message = format!("the status of EtcdCluster {} has changed", cluster.name_any());
+            let message =
+                format!("another writer changed the status of EtcdCluster {}", cluster.name_any());
             Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()))
         }
         // Retry once. A second conflict is left to the next reconcile.

@@ -97,7 +97,7 @@ impl fmt::Display for ExitCause {
             Self::DiskFull => "its volume is full, its data is there: raise spec.storage.size",
             Self::LeftBehind => {
                 "the cluster already runs a later minor release of etcd: set spec.version to a \
-                 version of that release"
+                 version of the cluster's minor release"
             }
             Self::Parted => {
                 "its Raft log has diverged from another member's, as happens when a volume is \

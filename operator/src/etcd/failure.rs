@@ -30,7 +30,7 @@ pub enum CallFailed {
     #[error("a member with this peer URL already exists")]
     PeerUrlExists,
     /// The member to remove or promote does not exist.
-    #[error("the member is not in the membership")]
+    #[error("the member is not in etcd's member list")]
     MemberNotFound,
     /// The called member is shutting down. A leader that is asked to remove itself returns this even though the removal
     /// succeeded.

@@ -140,9 +140,9 @@ impl CrdMonitor {
                 return None;
             }
             Ok(InstallOutcome::NotAllowed) => format!(
-                "{problem}; an administrator has to install it: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+                "{problem}; an administrator has to install this release's CRD: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
             ),
-            Err(error) => format!("{problem}; failed to install it: {}", error_chain(&error)),
+            Err(error) => format!("{problem}; failed to install the CRD: {}", error_chain(&error)),
         };
         Some(CrdProblem { why, is_missing: found == CrdState::Missing })
     }

@@ -51,7 +51,7 @@ mod tests {
         }
         trim_heap();
         let left = resident_kib();
-        assert!(left + 32_768 < full, "{full} KiB before, {left} KiB after");
+        assert!(left + 32_768 < full, "RSS was {full} KiB before the trim, {left} KiB after");
         assert_eq!(blocks.iter().flatten().count(), 1024);
     }
 }

@@ -150,7 +150,7 @@ impl Stores {
         let url = pod.annotations().get(PEER_URL_ANNOTATION);
         if url.is_some_and(|url| *url != identity.peer_url(0)) {
             let message =
-                "spec.tls changed the peer URL during the restore; the operator retries it"
+                "spec.tls changed the peer URL during the restore; the operator retries the restore"
                     .to_owned();
             view.state = AgentState::Failed { message, finished: None };
         }

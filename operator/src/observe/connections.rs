@@ -147,8 +147,8 @@ impl ConnectionPool {
         };
         let dialled = with_connect_timeout(dialled).await?;
         let client = dialled.ok_or(
-            "it uses TLS, and the operator has no certificate for it; bootstrap the cluster \
-             from a snapshot of it instead (spec.bootstrap.restore)",
+            "the endpoint uses TLS, and the operator has no certificate for it; bootstrap \
+             the cluster from a snapshot instead (spec.bootstrap.restore)",
         )?;
         let client = client.map_err(|error| format!("cannot connect: {}", error_chain(&error)))?;
         let client = MemberClient::new(client);

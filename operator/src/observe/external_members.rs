@@ -94,7 +94,7 @@ impl ExternalMembers {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
             endpoints: join.endpoints.clone(),
-            found: Err("it has not been queried yet".to_owned()),
+            found: Err("its endpoints have not been queried yet".to_owned()),
         });
         let members = observed.status.members.iter();
         let has_left = cluster.spec.size == 0
@@ -187,7 +187,7 @@ pub(super) async fn observe_join_target(
     let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
     if clusters.len() > 1 {
         let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
-        return Err(format!("its endpoints lead to different clusters: {}", ids.join(", ")));
+        return Err(format!("its endpoints belong to different etcd clusters: {}", ids.join(", ")));
     }
     let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {

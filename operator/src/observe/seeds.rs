@@ -63,7 +63,7 @@ fn seed_view(pod: &Pod) -> SeedView {
     let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
     let stripped = || {
         format!(
-            "its annotation {SEED_INPUTS_ANNOTATION} was removed: exempt it from admission policies"
+            "its annotation {SEED_INPUTS_ANNOTATION} was removed: exempt seed pods from admission policies"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);

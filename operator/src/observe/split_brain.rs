@@ -7,7 +7,7 @@
 use super::{Observed, parse_member_id};
 use crate::{cluster::identity::ClusterIdentity, etcd::Member};
 
-const SPLIT_BRAIN_MESSAGE: &str = "it has bootstrapped an empty cluster, and writes to it will be lost: delete its PVC and then its pod, so that the operator replaces it";
+const SPLIT_BRAIN_MESSAGE: &str = "it has bootstrapped an empty cluster, and writes to that cluster will be lost: delete its PVC and then its pod, so that the operator replaces it";
 
 impl Observed {
     /// Discards the status report of the member that the status marks with `beganAgain`.

@@ -62,10 +62,10 @@ impl OtherOperator {
 
     /// Returns a message that describes the resources and how to migrate.
     pub(crate) fn describe(&self, namespace: &str, name: &str) -> String {
-        let way = "save its data with `etcdctl snapshot save` and restore that file into an \
+        let way = "save the existing cluster's data with `etcdctl snapshot save` and restore that file into an \
              EtcdCluster with another name (spec.bootstrap.restore)";
         let join = format!(
-            "create an EtcdCluster with another name that joins it (spec.bootstrap.join, with \
+            "create an EtcdCluster with another name that joins the existing cluster (spec.bootstrap.join, with \
              the endpoint http://{name}-client.{namespace}.svc:2379), or {way}"
         );
         match self {

@@ -107,12 +107,12 @@ fn describe_verification_error(
         ),
         (
             "UnknownIssuer",
-            "no certificate in ca.crt has signed it: add its CA to ca.crt, and append any \
+            "no certificate in ca.crt has signed it: add the issuing CA to ca.crt, and append any \
              intermediates to tls.crt",
         ),
         (
             "failed to parse private key",
-            "keys of this kind are not supported: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 bits or more",
+            "the key type of tls.key is not supported: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 bits or more",
         ),
     ];
     let message = error.to_string();

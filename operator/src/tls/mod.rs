@@ -53,10 +53,10 @@ pub enum TlsError {
     #[error("failed to issue a certificate")]
     Make(#[from] rcgen::Error),
     /// The named file is not a PEM certificate.
-    #[error("{0} is not a certificate in PEM")]
+    #[error("{0} is not a PEM-encoded certificate")]
     NotACertificate(&'static str),
     /// The named file is not a PEM private key.
-    #[error("{0} is not a private key in PEM")]
+    #[error("{0} is not a PEM-encoded private key")]
     NotAKey(&'static str),
     /// The certificate does not match its key, or fails verification.
     #[error("the certificate cannot be used: {0}")]

@@ -28,7 +28,7 @@ pub(super) fn keep_requiring_certificates(desired: &mut Desired, inputs: &Desire
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !template_requires_certificates(set)) => return,
-        None => "the operator has not read the EtcdUsers yet, and the change could lock them out; \
+        None => "the operator has not read the EtcdUsers yet, and the change to spec.tls could lock them out; \
              if this persists, install the CRDs and the ClusterRole of this release"
             .to_owned(),
         Some(users) => {
@@ -43,7 +43,7 @@ pub(super) fn keep_requiring_certificates(desired: &mut Desired, inputs: &Desire
             }
             let names = names.join(", ");
             format!(
-                "EtcdUser {names} authenticates by certificate only: delete it before making \
+                "EtcdUser {names} authenticates by certificate only: delete the EtcdUser before making \
                  client certificates optional in spec.tls"
             )
         }

@@ -209,7 +209,7 @@ fn pruned_fields_message(lost: &[String]) -> String {
     };
     format!(
         "an older CRD pruned {} from the spec; the cluster keeps the previous settings; add \
-         them to the spec again{off}",
+         the pruned fields to the spec again{off}",
         fields.join(" and ")
     )
 }

@@ -57,7 +57,7 @@ pub enum InvalidSpec {
     /// The image tag and `spec.version` name different versions.
     #[error(
         "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or \
-         make them the same"
+         make it match spec.version"
     )]
     ImageTag { tag: String, version: EtcdVersion },
     /// The operator does not support this etcd version.
@@ -67,11 +67,11 @@ pub enum InvalidSpec {
     #[error(transparent)]
     Faulty(#[from] KnownBugError),
     /// `spec.storage.size` is not a positive byte quantity.
-    #[error("spec.storage.size {size:?} is not an amount of bytes: write it like 8Gi")]
+    #[error("spec.storage.size {size:?} is not an amount of bytes: write a quantity such as 8Gi")]
     StorageSize { size: String },
     /// The election timeout is less than five heartbeat intervals.
     #[error(
-        "spec.options.electionTimeoutMs is {election}, heartbeatIntervalMs {heartbeat}: set the \
+        "spec.options.electionTimeoutMs is {election} and heartbeatIntervalMs is {heartbeat}: set the \
          election timeout to at least 5 times the heartbeat interval"
     )]
     ElectionTimeout {

@@ -48,7 +48,7 @@ const UINT32: FlagType = NumberUpTo(u32::MAX as u64);
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
 /// Why the corruption check that kubeadm enables is rejected, as a flag and as a feature gate.
-const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because the check at start-up also keeps a healthy member from starting next to a corrupt one: remove it; spec.options.compactHashCheck detects corruption by majority";
+const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would keep healthy members from starting: remove it; spec.options.compactHashCheck detects corruption by majority";
 
 /// A flag's name in etcd 3.5.
 #[derive(Clone, Copy)]

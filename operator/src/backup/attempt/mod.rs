@@ -98,8 +98,8 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "the etcd cluster of {name} was replaced before this backup was taken: the data \
-             from before a restore is in the EtcdBackup with the annotation \
+            "the data of EtcdCluster {name} was replaced before this backup was taken: after \
+             a restore, the old data is in the EtcdBackup with the annotation \
              etcd.etcd.io/before-restore, if there is one"
         );
         return fail_backup(seen, status.with_wait_reason(BackupWaitReason::NotStarted, why));

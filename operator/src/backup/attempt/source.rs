@@ -17,8 +17,9 @@ pub(super) fn select_member_and_store(
         resolve_cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
     let member = select_member(seen.backup, cluster, number).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
-        let why =
-            format!("no member of {name} is healthy: the backup will start as soon as one is");
+        let why = format!(
+            "no member of {name} is healthy: the backup will start when a member is healthy"
+        );
         (BackupWaitReason::NoHealthyMember, why)
     })?;
     Ok((member.name.clone(), store.clone()))
@@ -63,7 +64,7 @@ fn resolve_store<'a>(
     let of_cluster = cluster.spec.backup.as_ref().map(|it| &it.store);
     of_cluster.ok_or_else(|| {
         format!(
-            "no backup store is configured: set spec.store here, or spec.backup.store of \
+            "no backup store is configured: set spec.store of this EtcdBackup, or spec.backup.store of \
              EtcdCluster {name}"
         )
     })

@@ -344,7 +344,7 @@ impl CertificateReconciler<'_> {
         Some(if are_accepted {
             format!(
                 "any certificate signed by {signer} is accepted as a client certificate; set \
-                 spec.tls.trustIssuerForClients to true to keep this, or to false to stop it"
+                 spec.tls.trustIssuerForClients to true to keep accepting such certificates, or to false to reject them"
             )
         } else {
             format!(

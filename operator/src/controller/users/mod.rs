@@ -189,7 +189,7 @@ impl ReconcileRound<'_> {
         }
         for user in found.roles.keys().filter(|user| !target.contains_key(*user)) {
             if self.has_live_user(user).await? {
-                return Ok(Err(format!("the cache does not show EtcdUser {user} yet")));
+                return Ok(Err(format!("EtcdUser {user} is not in the operator's cache yet")));
             }
         }
         let mut next = diff::plan_auth_changes(&target, &found);

@@ -300,7 +300,7 @@ impl RestoreResolver<'_> {
             _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
             // A drill cluster has no watchers, so it needs no revision bump.
             _ if self.desired.version < MIN_RESTORE_VERSION && !self.is_drill() => Err(format!(
-                "restoring requires etcd {MIN_RESTORE_VERSION} or later: set spec.version accordingly"
+                "restoring requires etcd {MIN_RESTORE_VERSION} or later: raise spec.version"
             )),
             source => source.map_err(SourceError::into_message),
         };
@@ -518,7 +518,7 @@ impl RestoreResolver<'_> {
                     BackupPhase::Completed => "missing status.store or status.cluster",
                     BackupPhase::Failed => "Failed",
                 };
-                Err(format!("EtcdBackup {name} is not complete: it is {phase}").into())
+                Err(format!("EtcdBackup {name} is not complete: its phase is {phase}").into())
             }
         }
     }
@@ -556,7 +556,7 @@ impl RestoreResolver<'_> {
         let store = spec.store.or(of_cluster).ok_or_else(|| {
             format!(
                 "EtcdBackup {name} has no store in its spec or status: set spec.backup.store to \
-                 the store that has it"
+                 the store that holds the backup"
             )
         })?;
         Ok(Some(RestoreSource {

@@ -93,7 +93,7 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
         runs.filter(|_| reads).and_then(|runs| Some((runs, runs.watch_leak_fixed_in()?)))
     {
         all.push(format!(
-            "etcd {runs} also lets this user watch keys that sort after the ones it may read: \
+            "etcd {runs} also lets this user watch keys beyond the end of its permitted range: \
              set spec.version of the EtcdCluster to {better} or later"
         ));
     }
