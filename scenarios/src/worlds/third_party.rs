@@ -96,12 +96,12 @@ impl ThirdPartyOperator {
             let calls = operator.counter().calls().kubernetes;
             let missing = match served {
                 None => format!(
-                    "no CRD for {} of {} is installed: check `install` and `cluster` in the adapter",
+                    "no CRD defines kind {} in {}: check `install` and `cluster` in the adapter",
                     kind.kind, kind.api_version
                 ),
                 Some(served) if served.plural != kind.plural => {
                     let plural = &served.plural;
-                    return Err(format!("the adapter needs `plural: {plural}` in `cluster`"));
+                    return Err(format!("set `plural: {plural}` under `cluster` in the adapter"));
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => format!(

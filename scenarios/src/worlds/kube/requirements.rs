@@ -50,8 +50,8 @@ pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), 
     match first_unmet_requirement(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(WorldSetupError(format!(
-            "the world `kube` cannot do this: {what}: this cluster does not provide it; use \
-             another cluster or the world `sim`"
+            "the world `kube` cannot do this: {what}: the Kubernetes cluster lacks this \
+             setup; use another cluster or the world `sim`"
         ))),
     }
 }

@@ -184,8 +184,8 @@ fn sampling_summary(world: &KubeWorld) -> String {
         None => "at no time",
     };
     format!(
-        "status sampled {} times ({} without a response): READY exceeded the number of running \
-         pods for at most {} ms; pods were reached {mode}",
+        "sampled the EtcdCluster status {} times ({} unanswered): its READY count exceeded the \
+         running pods for at most {} ms; pods were reached {mode}",
         found.samples,
         found.unanswered,
         found.longest_false.as_millis(),

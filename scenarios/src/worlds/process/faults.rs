@@ -14,7 +14,7 @@ use super::{
 
 /// The pod does not exist on any node.
 #[derive(Debug, thiserror::Error)]
-#[error("failed to find pod {namespace}/{name}: no node runs it")]
+#[error("failed to find pod {namespace}/{name}: the pod is not running on any node")]
 pub struct NoSuchPod {
     namespace: String,
     name: String,

@@ -55,15 +55,15 @@ impl ImageRegistry {
         let failed = |message| StartFailed { reason: "ErrImagePull".into(), message };
         let Some(version) = etcd_version(reference) else {
             return Err(failed(format!(
-                "not modelled: \"{reference}\" is not an etcd image with a version tag, and the \
-                 process world runs only those"
+                "not modelled: \"{reference}\" cannot run in the world `process`, which supports \
+                 only etcd images with a version tag"
             )));
         };
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {
             let available: Vec<_> = self.0.iter().map(ToString::to_string).collect();
             failed(format!(
-                "failed to pull \"{reference}\": only {} available; pass the path of etcd \
-                 {version} with --etcd",
+                "failed to pull \"{reference}\": the available binaries are {}; pass the path of \
+                 etcd {version} with --etcd",
                 available.join(", ")
             ))
         })

@@ -65,7 +65,7 @@ fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
         if setting(&path).is_some_and(|value| value.trim() == blocking) {
             found = true;
             // Writing to a `String` cannot fail.
-            let _ = write!(text, "\n  {name} is {blocking}: sudo sysctl -w {name}={allowing}");
+            let _ = write!(text, "\n  {name} is {blocking}; run: sudo sysctl -w {name}={allowing}");
         }
     }
     text.push_str("\n  or run this command as root");

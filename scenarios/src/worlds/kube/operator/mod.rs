@@ -110,7 +110,7 @@ impl Operator {
             Self::Program(operator) => operator.launch(),
         };
         started.map_err(|error| WorldOperationError::Host {
-            doing: "the operator again after stopping it".to_owned(),
+            doing: "the operator after it was stopped".to_owned(),
             why: error.to_string(),
         })
     }
@@ -201,6 +201,6 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     };
     match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
         Ok(result) => result.map_err(failed),
-        Err(_) => Err(failed_to(&doing, "timed out waiting for it to become Established")),
+        Err(_) => Err(failed_to(&doing, "timed out waiting for the CRD to be Established")),
     }
 }
