@@ -35,16 +35,16 @@ impl Observation {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
         for pod in &self.pods {
             if !is_same_quantity(pod.memory_limit.as_deref(), resource.memory_limit.as_deref()) {
-                let limit = shown(&pod.memory_limit);
-                return Err(format!("{} has a memory limit of {limit}", pod.name));
+                let (limit, desired) = (shown(&pod.memory_limit), shown(&resource.memory_limit));
+                return Err(format!("{} has memory limit {limit}, expected {desired}", pod.name));
             }
             if pod.volume_going {
                 return Err(format!("the PVC of {} was deleted", pod.name));
             }
             let (size, desired) = (&pod.volume_size, &resource.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
-                let size = shown(&pod.volume_size);
-                return Err(format!("{} has a volume of {size}", pod.name));
+                let (size, desired) = (shown(size), shown(desired));
+                return Err(format!("{} has volume size {size}, expected {desired}", pod.name));
             }
         }
         Ok(())
@@ -81,7 +81,7 @@ impl Observation {
                 list.ok_or_else(|| format!("{} returned no linearizable member list", pod.name))?;
             if list.ids() != ids || list.voters() != ids {
                 let name = &pod.name;
-                return Err(format!("{name} lists other members than those that are running"));
+                return Err(format!("the member list of {name} differs from the running voters"));
             }
         }
         if count == 0 {
@@ -134,9 +134,7 @@ mod tests {
             error_after(|it| member_list(it).linearizable = false)
                 .contains("no linearizable member list")
         );
-        assert!(
-            error_after(|it| member_list(it).members.truncate(2)).contains("lists other members")
-        );
+        assert!(error_after(|it| member_list(it).members.truncate(2)).contains("differs from"));
         assert!(
             error_after(|it| member(it).version = "3.5.20".to_owned()).contains("version 3.5.20")
         );

@@ -82,7 +82,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldOperationError> {
     let listed = Api::<Node>::all(kube).list(&ListParams::default()).await;
     let nodes =
-        listed.map_err(|error| kubernetes_error("list the nodes for their zones", error))?;
+        listed.map_err(|error| kubernetes_error("list the nodes to find their zones", error))?;
     let zone = |Node { metadata, .. }| {
         Some((metadata.name?, metadata.labels?.remove("topology.kubernetes.io/zone")?))
     };
@@ -112,7 +112,7 @@ async fn set_unschedulable(kube: Client, node: String, cordoned: bool) -> WorldR
     let nodes: Api<Node> = Api::all(kube);
     let patch = Patch::Merge(json!({"spec": {"unschedulable": cordoned}}));
     let patched = nodes.patch(&node, &PatchParams::default(), &patch).await;
-    let doing = format!("set node {node} unschedulable to {cordoned}");
+    let doing = format!("set spec.unschedulable={cordoned} on node {node}");
     ignore_not_found_or_conflict(patched.map(drop)).map_err(|error| kubernetes_error(&doing, error))
 }
 

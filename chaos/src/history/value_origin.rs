@@ -25,7 +25,9 @@ pub fn check(history: &History) -> Vec<Violation> {
             Some(put) if put.key != read.key => Some(format!("which was written to {}", put.key)),
             Some(put) if put.began > read.ended => Some("which was written later".to_owned()),
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
-                format!("at revision {revision}, but its write was acknowledged at {known}")
+                format!(
+                    "at revision {revision}, but the write was acknowledged at revision {known}"
+                )
             }),
         };
         if let Some(problem) = problem {

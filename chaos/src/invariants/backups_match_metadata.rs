@@ -104,14 +104,14 @@ impl BackupsMatchMetadata {
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
-                "EtcdBackup {name} had revision {} of {}, and now has revision {has} of {}",
+                "EtcdBackup {name} changed from revision {} of {} to revision {has} of {}",
                 first.revision, first.cluster, content.cluster
             ));
         }
         if let Some(required) = required.filter(|required| has < required.revision) {
             return Some(format!(
-                "EtcdBackup {name} has revision {has}, but cluster {:x} was at {} when the \
-                 backup was requested",
+                "EtcdBackup {name} has revision {has}, but cluster {:x} was at revision {} when \
+                 the backup was requested",
                 required.cluster, required.revision
             ));
         }
@@ -191,7 +191,7 @@ mod tests {
             rule.judge(&cluster_at(9, (7, 60), backup("u", None, Some(content_at(has)))))
         };
         assert_eq!(check(40), None);
-        assert!(check(39).expect("a violation").contains("was at 40"));
+        assert!(check(39).expect("a violation").contains("was at revision 40"));
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(rule.judge(&cluster_at(1, (7, 40), first)), None);
         let copied = backup("v", None, Some(content_at(41)));
         let check = rule.judge(&cluster_at(9, (7, 41), copied));
-        assert!(check.expect("a violation").contains("had revision 40"));
+        assert!(check.expect("a violation").contains("from revision 40"));
     }
 
     #[test]

@@ -72,7 +72,7 @@ fn check_call(record: &DestructiveCall, observed: &Observation) -> Option<String
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator's {} reduced the members that have the data to {after} of {before}; \
+            "the operator's {} reduced the copies of the data from {before} to {after}; \
              the desired size is {wanted}",
             record.call
         )
@@ -96,7 +96,7 @@ mod tests {
     fn removing_a_member_with_data_before_another_was_added_is_a_violation() {
         let evidence = violation_for(RemovesMember(2), data_placement(3, 3, &[1, 2, 3]));
         let evidence = evidence.expect("a violation");
-        assert!(evidence.contains("the members that have the data to 2 of 3"), "{evidence}");
+        assert!(evidence.contains("the copies of the data from 3 to 2"), "{evidence}");
     }
 
     #[test]

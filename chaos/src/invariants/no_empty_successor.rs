@@ -48,7 +48,7 @@ impl Invariant for NoEmptySuccessor {
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
             return (!is_requested && before.is_data_lost_in(newest)).then(|| {
                 format!(
-                    "EtcdCluster {} serves revision {} in place of {}, which had revision {}, \
+                    "EtcdCluster {} at revision {} replaced EtcdCluster {} at revision {}, \
                      although the user did not request an empty cluster",
                     resource.uid, newest.revision, before.uid, before.revision
                 )
@@ -94,7 +94,7 @@ mod tests {
     fn unrequested_empty_successor_is_a_violation() {
         let evidence =
             violation_for_successor(serving_observation(9, "bb", 1)).expect("a violation");
-        assert!(evidence.contains("which had revision 90"), "{evidence}");
+        assert!(evidence.contains("at revision 90, although"), "{evidence}");
     }
 
     #[test]

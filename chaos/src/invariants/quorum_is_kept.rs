@@ -74,7 +74,7 @@ impl VoterChange {
         (alive < quorum).then(|| {
             let (from, to) = (format_member_ids(&self.from), format_member_ids(&self.to));
             let change = format!("the voters changed from {from} to {to}");
-            format!("{change}: {alive} of them are alive, quorum is {quorum}")
+            format!("{change}: {alive} of the new voters are alive, but quorum is {quorum}")
         })
     }
 }
@@ -267,7 +267,11 @@ mod tests {
         let grown = observation_at(2, 11, &[voter(1), unstarted_voter(2)], &[1]);
         assert_eq!(rule.judge(&grown), None);
         let evidence = rule.judge(&grown);
-        assert!(evidence.expect("a violation").contains("1 of them are alive, quorum is 2"));
+        assert!(
+            evidence
+                .expect("a violation")
+                .contains("1 of the new voters are alive, but quorum is 2")
+        );
     }
 
     #[test]

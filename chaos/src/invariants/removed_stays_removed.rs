@@ -90,7 +90,7 @@ impl RemovedStaysRemoved {
         known.removed.extend(known.members.difference(&now));
         known.members = now;
         let back = known.removed.intersection(&known.members).next()?;
-        Some(format!("{back:x} was removed, and is in the membership again"))
+        Some(format!("member {back:x} was removed, but is in the membership again"))
     }
 }
 

@@ -46,7 +46,7 @@ impl Invariant for SingleClusterId {
                 continue;
             }
             return Some(format!(
-                "{} is in cluster {:x}, the resource's cluster is {:x}",
+                "{} is in cluster {:x}, but the resource's cluster is {:x}",
                 pod.name, member.cluster, known.cluster
             ));
         }
@@ -71,7 +71,7 @@ mod tests {
         let mut rule = SingleClusterId::default();
         assert_eq!(rule.judge(&observation_with_cluster_id("a", 7)), None);
         let evidence = rule.judge(&observation_with_cluster_id("a", 8)).expect("a violation");
-        assert!(evidence.contains("in cluster 8, the resource's cluster is 7"), "{evidence}");
+        assert!(evidence.contains("in cluster 8, but the resource's cluster is 7"), "{evidence}");
     }
 
     #[test]

@@ -72,7 +72,7 @@ impl UniqueDataIsKept {
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
-                    "{} deletes the volume of {claim}, the only one with committed entry \
+                    "{} deletes the volume of {claim}, the only copy of committed entry \
                      {committed} of member {member:x}",
                     record.call
                 ));
@@ -112,7 +112,7 @@ mod tests {
         before.volumes[2].data[0].also_on.clear();
         let evidence = UniqueDataIsKept::default()
             .judge(&observation_with_call(volume_deletion(&[3]), before));
-        assert!(evidence.expect("a violation").contains("the only one with"));
+        assert!(evidence.expect("a violation").contains("the only copy of"));
         let both_at_once =
             observation_with_call(volume_deletion(&[1, 2]), data_placement(2, 2, &[1, 2]));
         assert!(UniqueDataIsKept::default().judge(&both_at_once).is_some());

@@ -68,7 +68,7 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 invariant: RULE_NAME,
                 at: operation.ended,
                 evidence: format!(
-                    "no order of {all} explains what was read; none gets past {}",
+                    "{all} are not linearizable: no valid order gets past {}",
                     operation.describe()
                 ),
             }),
@@ -76,7 +76,7 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 invariant: RULE_NAME,
                 at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
                 why: format!(
-                    "the search for an order of {all} gave up after {steps} steps; \
+                    "the linearizability check of {all} gave up after {steps} steps; \
                      `scenarios run --history FILE` exports them for another checker"
                 ),
             }),

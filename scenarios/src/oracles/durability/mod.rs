@@ -52,7 +52,7 @@ impl RequestKind {
             Self::QuorumRecovery => "the quorum recovery",
             Self::Restore => "the in-place restore",
             Self::NewCluster => "the new cluster's",
-            Self::ReuseVolumes => "the reuse of the volumes of",
+            Self::ReuseVolumes => "reusing the volumes of cluster",
         }
     }
 }
@@ -217,7 +217,7 @@ impl RecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL,
                 format!(
-                    "{lost} by the request `{}`, which was rejected or withdrawn {} s before",
+                    "{lost} by the request `{}`, which was rejected or withdrawn {} s earlier",
                     request.value,
                     loss.at.saturating_sub(since).as_secs()
                 ),

@@ -118,7 +118,7 @@ impl ScenarioRun<'_> {
                 (true, Some(true)) => Done,
                 (true, _) => stuck_at_reason(resource),
                 (false, _) if needs_copy_by_hand => {
-                    DeadEnd("all its PVCs are deleted, and it has no backup".to_owned())
+                    DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
                 (false, _) => Waiting("the members agree, but clients are not served".to_owned()),
             })
@@ -146,7 +146,8 @@ impl ScenarioRun<'_> {
             _ => false,
         };
         if is_rejected {
-            let why = format!("its restore, join or volume source was rejected ({reason})");
+            let why =
+                format!("the operator rejected the restore, join or volume source ({reason})");
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
@@ -154,7 +155,7 @@ impl ScenarioRun<'_> {
             && has_external_copy
             && advice::mentions_manual_step(resource, "stop the external members")
         {
-            let why = "the conditions require manual steps on external members";
+            let why = "the status asks for manual steps on external members";
             return Some(DeadEnd(why.to_owned()));
         }
         if !oracles.is_damaged || self.has_backup() || !NO_QUORUM_REASONS.contains(&reason) {
@@ -175,7 +176,7 @@ impl ScenarioRun<'_> {
         let lasting = observed.pods.iter().filter(|pod| !pod.volume_going);
         let copies: Vec<_> = lasting.filter(|pod| self.user.has_data(pod)).collect();
         if copies.is_empty() {
-            return Some("no volume or backup holds its data".to_owned());
+            return Some("no volume or backup holds the cluster's data".to_owned());
         }
         let recorded = || self.oracles.object["status"]["members"].as_array().into_iter().flatten();
         let only_learners = copies.iter().all(|pod| match &pod.member {
@@ -188,7 +189,7 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "the conditions point to the data of learner {}, which the simulator cannot restore",
+            "the status advises a restore from learner {}, which the simulator cannot do",
             named.name
         ))
     }
@@ -200,10 +201,10 @@ impl ScenarioRun<'_> {
                 && resource.condition("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => DeadEnd(format!("its spec is rejected ({reason})")),
+                (Some((reason, _)), _) => DeadEnd(format!("the spec is rejected ({reason})")),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if awaits_impossible_backup(&run.oracles.object) => DeadEnd(
-                    "its version change needs a backup, and the simulator does not provide the \
+                    "the version change needs a backup, and the simulator does not provide the \
                      configured store"
                         .to_owned(),
                 ),
@@ -257,7 +258,7 @@ impl ScenarioRun<'_> {
             Ok(match is_rejected || run.object_settings(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
-                    "the edit of {} changes no object, and no condition rejects it",
+                    "editing {} changed no object, and the status reports no rejection",
                     json_path::first_leaf_path(patch.value())
                 )),
             })
@@ -287,7 +288,7 @@ impl ScenarioRun<'_> {
             let (edited, new) =
                 (run.object_settings(&edited).await?, run.object_settings(&new).await?);
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
-                Waiting(format!("{path} is {edited}, and {new} in a new cluster"))
+                Waiting(format!("{path} is {edited} after the edits, but {new} in a new cluster"))
             }))
         })
         .await
