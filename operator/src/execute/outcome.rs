@@ -56,7 +56,7 @@ pub enum DeferReason {
     #[error("{0} (another pod of this cluster has just been evicted, or is not ready yet)")]
     BudgetSpent(String),
     /// The named object has changed since it was observed.
-    #[error("{0} has changed since it was read; the next reconcile will re-evaluate")]
+    #[error("{0} has changed since it was read; the next reconcile reads it again")]
     Stale(&'static str),
 }
 

@@ -277,7 +277,7 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
         if live != Some(replicas) {
             let from = live.map_or("none".to_owned(), |live| live.to_string());
             let name = &desired.identity.name;
-            next.push(format!("set StatefulSet {name} from {from} to {replicas} pods"));
+            next.push(format!("scale StatefulSet {name} from {from} to {replicas} pods"));
         }
     }
     next.extend(plan.action.as_ref().map(ToString::to_string));
@@ -328,8 +328,8 @@ fn skipped_check_notes(
     let notes = [
         (
             is_one_corrupt,
-            "one member's data differs from the others'; this command does not identify which, \
-             because every member would have to hash all its keys",
+            "one member's data differs from the others'; this command does not identify that \
+             member, because every member would have to hash all its keys",
         ),
         (
             is_outdated,

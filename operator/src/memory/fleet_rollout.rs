@@ -48,7 +48,10 @@ impl ReconcileMemory {
         let name = |(namespace, name): &ClusterKey| format!("{namespace}/{name}");
         let stuck = slots.iter().find(|(_, slot)| slot.since.elapsed() >= STUCK_TIMEOUT);
         if let Some((key, _)) = stuck.filter(|_| !edited) {
-            return Some(format!("cluster {} has not recovered from the same update", name(key)));
+            return Some(format!(
+                "cluster {} was updated earlier and is not healthy yet",
+                name(key)
+            ));
         }
         if slots.len() >= MAX_CONCURRENT_ROLLOUTS && !edited {
             let names: Vec<String> = slots.iter().map(|(key, _)| name(key)).collect();
@@ -98,7 +101,7 @@ mod tests {
         tokio::time::advance(STUCK_TIMEOUT / 2).await;
         assert_eq!((request("c", 2), request("d", 2)), (None, None));
         tokio::time::advance(STUCK_TIMEOUT / 2).await;
-        let stuck = "cluster n/e has not recovered from the same update";
+        let stuck = "cluster n/e was updated earlier and is not healthy yet";
         assert_eq!(request("a", 3).as_deref(), Some(stuck));
         memory.release_rollout_slot(&named_cluster("e"));
         assert_eq!(request("a", 3), None);

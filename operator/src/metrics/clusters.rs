@@ -303,7 +303,7 @@ impl Collector for ClusterCollector {
         )?;
         family(
             "cluster_waiting",
-            "1 for the reason why the operator is waiting",
+            "1 for the operator's current wait reason",
             &with_gauges(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()

@@ -26,7 +26,7 @@ pub enum AuditFinding {
     #[error("scaling to {replicas} pods would leave member {ordinal} without a pod")]
     PodsBelowMembers { replicas: u32, ordinal: u32 },
     /// The plan writes `initial-cluster-state: new` for a cluster that is already bootstrapped.
-    #[error("initial-cluster-state: new is planned for a cluster that has an ID")]
+    #[error("the plan sets initial-cluster-state: new for an already bootstrapped cluster")]
     SecondBirth,
     /// The plan restarts a responsive voter while another voter is unresponsive.
     #[error("the plan restarts healthy member {ordinal} while voter {silent:x} is not responding")]
@@ -38,7 +38,7 @@ pub enum AuditFinding {
     #[error("the plan restarts member {0} for a spec change while it is the leader")]
     LeaderRestarted(u32),
     /// The plan restarts a pod whose UID differs from the observed one.
-    #[error("the plan restarts a pod of member {0} whose UID differs from the observed pod's")]
+    #[error("the plan restarts member {0} using a pod UID that was not observed")]
     UnseenPod(u32),
     /// The plan promotes a learner although the responsive voters would be no quorum.
     #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]

@@ -317,7 +317,7 @@ impl Waiting {
                 };
                 let message = message!(
                     "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}; remove \
-                     it from the annotation to start it again"
+                     its name from the annotation to start the member again"
                 );
                 ("Fenced", Fault, message)
             }
@@ -335,7 +335,7 @@ impl Waiting {
                     "a newer operator release rendered this cluster's pods, so this release \
                      manages the members but leaves the pod template unchanged; stop the older \
                      operator, or remove the annotation etcd.etcd.io/rendering from the \
-                     StatefulSet to roll back to it"
+                     StatefulSet to roll back to the older release"
                 ),
             ),
             Self::Stopping => ("Stopping", Step, message!("pods are stopping, volumes are kept")),
@@ -477,8 +477,9 @@ fn earlier_volumes_message(
     size: u32,
 ) -> String {
     let all = claims.len();
-    let fewer =
-        format!(" Set spec.size to {all} first: with {size}, the extra volumes are deleted later.");
+    let fewer = format!(
+        " Set spec.size to {all} first: with size {size}, the extra volumes are deleted later."
+    );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
     let others = others.iter().map(|EarlierCluster { uid, claims }| {

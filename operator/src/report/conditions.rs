@@ -363,9 +363,9 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
     let sizes = claims.filter_map(|claim| quantity::to_units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
-        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB: it will \
-         fill up and crash its member before etcd enforces the quota; raise spec.storage.size, \
-         or lower the quota",
+        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB: the \
+         volume will fill up and crash its member before etcd enforces the quota; raise \
+         spec.storage.size, or lower the quota",
         quota >> 20,
         smallest >> 20
     ))
@@ -403,7 +403,7 @@ fn has_unattributed_corruption(observed: &Observed) -> bool {
 /// The message for corruption that no majority can attribute. Any member may have the correct data, so none must be
 /// deleted.
 const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs and no majority agrees: do not \
-     delete any member. Once all respond, one that differs from a majority is replaced. \
+     delete any member. Once all members respond, a member that differs from a majority is replaced. \
      Otherwise restore an earlier backup (`kubectl get etcdbackups`, annotation \
      etcd.etcd.io/restore), or save each member's data with `etcdctl snapshot save` and allow \
      writes again with `etcdctl alarm disarm`";

@@ -89,7 +89,7 @@ fn in_progress_status(
             time: reached.time.map(|it| Time(truncate_to_seconds(it))),
             message: (!reached.skipped.is_empty()).then(|| {
                 let names = reached.skipped.join(", ");
-                format!("an older backup and the log were used, because the store has no snapshot of {names}")
+                format!("an older backup and the archived writes were used, because the store has no snapshot of {names}")
             }),
             ..restore
         },

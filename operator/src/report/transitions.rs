@@ -63,8 +63,8 @@ fn unused_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
-    let message = "the quorum recovery approval was for an outage that is over and is ignored from \
-         now on; you can remove its annotation";
+    let message = "the quorum recovery approval is now ignored because its outage is \
+         over; you can remove its annotation";
     (after.unused_approvals > before.unused_approvals)
         .then(|| Transition::new(false, "ApprovalUnused", message))
 }

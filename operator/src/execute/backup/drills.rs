@@ -28,7 +28,7 @@ use crate::{
 };
 
 const NO_BACKUP_MESSAGE: &str =
-    "this cluster has no completed EtcdBackup to verify a restore against; create a new backup";
+    "this cluster has no completed EtcdBackup for a restore drill; create a new backup";
 
 impl Executor<'_> {
     /// Starts a drill of `backup` and returns the new drill status, which is `started` on success.

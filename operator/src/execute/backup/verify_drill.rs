@@ -95,7 +95,7 @@ impl Executor<'_> {
             HashComparison::Same
         } else {
             HashComparison::Differs(format!(
-                "the keys that were restored from {backup} are not those that were backed up: their hash at revision {revision} is {} and was {hash}",
+                "the keys that were restored from {backup} are not those that were backed up: their hash at revision {revision} is {}, expected {hash}",
                 restored.hash
             ))
         })

@@ -28,9 +28,7 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
     if let Some((ordinal, _)) = doomed {
         let claim = identity.pvc_name(*ordinal);
-        return Some(format!(
-            "{claim} is about to be deleted with the cluster that it was created for"
-        ));
+        return Some(format!("{claim} is about to be deleted together with the earlier cluster"));
     }
     for (ordinal, claim) in &observed.left {
         let name = identity.pvc_name(*ordinal);

@@ -22,7 +22,7 @@ const MIN_PATCH_FOR_3_5: u16 = 19;
 
 /// Message for a member whose metrics cannot be read. Only the leader's metrics show whether it reaches a learner, and
 /// any voter may become the leader.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, and needs that to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, but needs the metrics to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
@@ -120,7 +120,7 @@ fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) 
         return Some("it has no leader".to_owned());
     }
     if let Some(error) = report.errors.first() {
-        return Some(format!("it reports {}: fix that first", error.trim()));
+        return Some(format!("it reports {}: fix this error first", error.trim()));
     }
     if !serves_metrics {
         return Some(format!("{NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"));

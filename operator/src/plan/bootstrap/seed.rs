@@ -229,7 +229,7 @@ impl SeedPlanner<'_> {
         let why = pod.trouble.as_ref()?;
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
             Some(class) if claim.class != self.desired.storage_class => format!(
-                "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that is wrong, delete the PVC"
+                "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that class is wrong, delete the PVC"
             ),
             _ => format!("{name}: {why}"),
         })

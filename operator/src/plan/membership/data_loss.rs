@@ -49,7 +49,7 @@ impl fmt::Display for DataLoss {
             Self::Said(cause) => cause.fmt(f),
             Self::Corrupt => f.write_str("its data differs from that of the other members"),
             Self::NewerFormat => {
-                f.write_str("its data is from a later etcd release than the cluster runs")
+                f.write_str("its data is from a newer etcd version than the cluster runs")
             }
             #[expect(deprecated)]
             Self::BegunAgain => f.write_str("it has bootstrapped an empty cluster of its own"),

@@ -52,8 +52,10 @@ pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcom
     }
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
-        let why =
-            format!("{}; {name} is removed once it is healthy", cluster.unhealthy_reason(voter.id));
+        let why = format!(
+            "{}; {name} is removed once this member is healthy",
+            cluster.unhealthy_reason(voter.id)
+        );
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
@@ -136,8 +138,8 @@ pub(in crate::plan) fn partition_advice(
     let command = approval.kubectl_command(identity);
     let message = format!(
         "the external members ({names}) may be serving without this operator's members: restore \
-         the network connection between them. Only if they will never start again, confirm that \
-         first: {command}"
+         the network connection between them. Only if they will never start again, confirm their \
+         permanent loss first: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

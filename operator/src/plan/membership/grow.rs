@@ -106,7 +106,7 @@ fn unreachable_reason(
     let others = &cluster.observed.others;
     let url = cluster.desired.identity.peer_url(ordinal);
     if others.unreached.contains(&id) {
-        return Some(format!("the leader does not reach it at {url}"));
+        return Some(format!("the leader cannot reach the learner at {url}"));
     }
     let external_leader = cluster.others.iter().find(|it| Some(it.id) == cluster.observed.leader());
     if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
@@ -117,7 +117,7 @@ fn unreachable_reason(
     let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);
     let is_unknown = others.reach_is_unknown || is_young;
     (!cluster.others.is_empty() && is_unknown)
-        .then(|| format!("waiting to confirm that the leader reaches it at {url}"))
+        .then(|| format!("waiting to confirm that the leader can reach the learner at {url}"))
 }
 
 /// Whether the learner has exceeded `LEARNER_TIMEOUT`, measured from its last progress because its pod may be missing

@@ -239,7 +239,7 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
 pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<String> {
     let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
     Some(format!(
-        "EtcdBackup {backup} is complete; if it has failed, delete it to start another one"
+        "EtcdBackup {backup} is complete; if the backup has failed, delete it to start another one"
     ))
 }
 

@@ -50,7 +50,8 @@ pub(in crate::plan) fn quorum_loss_advice(
         let mut advice = advice_with_survivor(desired, observed, survivor, approval, now);
         if let Some(learner) = learner.filter(|it| is_ahead_of(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
-            advice.message = format!("{steps}. The alternative loses more: {}", advice.message);
+            advice.message =
+                format!("{steps}. The alternative loses more data: {}", advice.message);
         }
         return advice;
     }
@@ -112,7 +113,7 @@ pub(in crate::plan) fn save_data_advice(
     }
     let member = desired.identity.member(ordinal);
     format!(
-        "{SAVE_DATA_FIRST_HINT}. To continue without it, and lose any writes that only it has: `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_DATA_FIRST_HINT}. To continue without saving, and lose any writes that only this member has: `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
@@ -142,7 +143,8 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
-    let stop = "stop the external members permanently; this condition then shows the next command";
+    let stop =
+        "stop the external members permanently; this status condition then shows the next command";
     if let Some(Survivor { member, .. }) =
         loss.survivors.first().filter(|it| it.index >= newest.raft_index)
     {
@@ -234,7 +236,7 @@ fn advice_without_survivor(
     let learner = learner.map(|it| (it.revision, learner_restore_advice(desired, observed, it)));
     let message = match learner {
         None => format!(
-            "no member with data answers: bring back a node or a volume of one, or {from_store}{}",
+            "no member with data answers: bring back a member's node or volume, or {from_store}{}",
             if has_never_served(observed) { NEVER_SERVED_HINT } else { "" }
         ),
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),

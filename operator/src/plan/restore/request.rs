@@ -59,7 +59,7 @@ pub(crate) fn rejection_message(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_served_since(observed, outage) => {
-            "it was recommended for an outage that is over".to_owned()
+            "the request refers to an outage that is over".to_owned()
         }
         _ if serves => {
             future_target_reason(observed, now).or_else(|| expiry_reason(recorded?, now))?
@@ -68,7 +68,7 @@ pub(crate) fn rejection_message(
     };
     Some(format!(
         "restore request {value} is rejected and will not run: {why}. Remove the annotation \
-         {RESTORE_ANNOTATION}; to try again, set it again once this message is gone"
+         {RESTORE_ANNOTATION}; to try again, set the annotation again once this message is gone"
     ))
 }
 
@@ -94,9 +94,8 @@ fn has_served_since(observed: &Observed, outage: Timestamp) -> bool {
 
 fn future_target_reason(observed: &Observed, now: Timestamp) -> Option<String> {
     match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
-        RestoreTarget::Time(time) => {
-            (time > now).then(|| format!("{time} was in the future; check its time zone"))
-        }
+        RestoreTarget::Time(time) => (time > now)
+            .then(|| format!("target time {time} was in the future; check its time zone")),
         RestoreTarget::Revision(revision) => {
             // A follower may lag behind the revision that the user has read from the leader.
             let leader = observed.leader()?;
