@@ -100,14 +100,20 @@ pub(super) fn adapt_observation(
         }
     }
     let endpoint = endpoint.and_then(|endpoint| match endpoint.host.as_str() {
-        "" => Some(ClientEndpoint { host: best_address(&observation, addresses)?, ..endpoint }),
+        "" => Some(ClientEndpoint {
+            host: preferred_pod_address(&observation, addresses)?,
+            ..endpoint
+        }),
         _ => Some(endpoint),
     });
     (observation, endpoint)
 }
 
 /// Returns the address of a ready pod, preferring one that serves linearizable reads and is not terminating.
-fn best_address(observation: &Observation, addresses: &[Option<String>]) -> Option<String> {
+fn preferred_pod_address(
+    observation: &Observation,
+    addresses: &[Option<String>],
+) -> Option<String> {
     let ready = observation.pods.iter().zip(addresses).filter(|(pod, _)| pod.ready);
     let best = ready.min_by_key(|(pod, _)| {
         let list = pod.member.as_ref().and_then(|member| member.list.as_ref());

@@ -12,7 +12,7 @@ use super::{
 use crate::oracles::advice::{Advice, SimulatedUser};
 
 impl User {
-    pub(crate) async fn react_to_advice(
+    pub(crate) async fn update_advice_state(
         &self,
         change: impl FnOnce(&mut SimulatedUser),
     ) -> WorldResult {

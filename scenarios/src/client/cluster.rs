@@ -7,7 +7,7 @@ use simulator::etcd::Version as EtcdVersion;
 const DEFAULT_QUOTA_BYTES: i64 = 1 << 30;
 
 /// etcd's default quota, which external clusters have.
-const ETCD_QUOTA_BYTES: i64 = 2 << 30;
+const ETCD_DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
 /// The initial settings of a scenario's EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +75,6 @@ pub(super) fn raise_quota(spec: &mut Value, writes_much: bool) {
     let is_needed = writes_much || spec.pointer("/bootstrap/join").is_some();
     let quota = spec.pointer_mut("/options/quotaBackendBytes");
     if let Some(quota) = quota.filter(|it| is_needed && **it == DEFAULT_QUOTA_BYTES) {
-        *quota = json!(ETCD_QUOTA_BYTES);
+        *quota = json!(ETCD_DEFAULT_QUOTA_BYTES);
     }
 }

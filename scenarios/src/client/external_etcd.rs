@@ -29,7 +29,7 @@ use super::{
 pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 
 /// The first etcd release with the `--max-learners` flag.
-const MAX_LEARNERS_SINCE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
+const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
 /// The time that the operator gets to notice members that were added by hand.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(300);
@@ -154,7 +154,7 @@ impl User {
             format!("--initial-cluster={initial}"),
             format!("--initial-cluster-state={state}"),
         ];
-        if state == "existing" && cluster.version >= MAX_LEARNERS_SINCE_VERSION {
+        if state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS {
             // Match the members being joined. Otherwise this member would skip any member that was once added as a
             // second learner.
             command.push("--max-learners=2".to_owned());

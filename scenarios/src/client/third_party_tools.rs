@@ -44,7 +44,7 @@ impl User {
     }
 
     /// Force-applies the cluster with a common mistake: the version written as an image tag, with a leading `v`.
-    pub(crate) async fn force_apply_prefixed_version(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn force_apply_invalid_version(&self, cluster: &str) -> WorldResult {
         let clusters = self.clusters_api();
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
         let mut mistaken = exported_copy(&found).context("copy the EtcdCluster")?;
@@ -64,7 +64,7 @@ impl User {
         create_if_absent(&self.api(RESOURCE_QUOTAS), quota, "create the ResourceQuota").await
     }
 
-    pub(crate) async fn create_label_service(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn create_custom_service(&self, cluster: &str) -> WorldResult {
         let labels = json!({SELECTOR_LABEL: "yes"});
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},

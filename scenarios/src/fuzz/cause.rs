@@ -126,8 +126,9 @@ impl FailureContext {
             *self.spent.entry(step.clone()).or_default() += snapshot.at.saturating_sub(self.now);
         }
         self.now = snapshot.at;
-        self.calls
-            .extend(snapshot.destructive_calls.iter().map(|call| attribute_call(call, snapshot)));
+        self.calls.extend(
+            snapshot.destructive_calls.iter().map(|call| attribute_call_to_rule(call, snapshot)),
+        );
         for plan in snapshot.plans.new.iter().filter(|plan| plan.cluster == self.cluster) {
             let LoggedPlan { rule, action, waiting, .. } = plan.clone();
             self.step = action.or(waiting).map(|step| (step, rule));
@@ -152,7 +153,7 @@ impl FailureContext {
 
 /// Parses a destructive call and attributes it to the planner rule whose action makes such requests. Rules that only
 /// ran at the same time are ignored, because they differ between seeds.
-fn attribute_call(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
+fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());

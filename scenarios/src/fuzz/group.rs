@@ -35,7 +35,7 @@ impl KnownCause {
 }
 
 /// Groups failures by cause. The result does not depend on the order of `failures`.
-pub(crate) fn by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> {
+pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> {
     let mut groups: BTreeMap<&Cause, FailureGroup<'_>> = BTreeMap::new();
     for found in failures {
         let cause = &found.attempt.cause;
@@ -64,7 +64,7 @@ mod tests {
         let failures = [(9, "a", 30), (2, "b", 50), (7, "a", 10), (4, "a", 20)];
         let failures = failures
             .map(|(seed, what, lines)| FuzzFailure { lines, ..FuzzFailure::sample(seed, what) });
-        let groups = by_cause(&failures);
+        let groups = group_by_cause(&failures);
         let groups: Vec<_> =
             groups.iter().map(|it| (&it.seeds[..], it.example.attempt.seed)).collect();
         assert_eq!(groups, [(&[4, 7, 9][..], 7), (&[2], 2)]);

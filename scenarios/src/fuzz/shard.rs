@@ -115,13 +115,13 @@ pub(crate) fn is_result_file(path: &Path) -> bool {
 /// Identifies this build: by its commit if `BUILD_COMMIT` was set, and otherwise by its executable.
 pub(crate) fn build_id() -> io::Result<String> {
     /// The linker puts its build ID near the start, so there is no need to hash the whole file.
-    const HEAD_BYTES: u64 = 16 * 1024;
+    const HASHED_PREFIX_BYTES: u64 = 16 * 1024;
     if option_env!("BUILD_COMMIT").is_some_and(|commit| !commit.is_empty()) {
         return Ok(BUILD_VERSION.clone());
     }
     let executable = File::open(std::env::current_exe()?)?;
     let (length, mut head) = (executable.metadata()?.len(), Vec::new());
-    executable.take(HEAD_BYTES).read_to_end(&mut head)?;
+    executable.take(HASHED_PREFIX_BYTES).read_to_end(&mut head)?;
     let mut hasher = DefaultHasher::new();
     (length, head).hash(&mut hasher);
     Ok(format!("{} (executable {:016x})", *BUILD_VERSION, hasher.finish()))

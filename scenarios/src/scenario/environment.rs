@@ -4,7 +4,7 @@ use std::{fmt, mem::discriminant};
 
 use super::Span;
 
-const DEFAULT_NODES: u32 = 3;
+const DEFAULT_NODE_COUNT: u32 = 3;
 
 /// The infrastructure described in the scenario header. The default is a fast, quiet three-node cluster with one
 /// operator.
@@ -34,7 +34,7 @@ impl Default for Environment {
             kubernetes_slowdown: 1,
             dns_cache: None,
             latency: None,
-            nodes: DEFAULT_NODES,
+            nodes: DEFAULT_NODE_COUNT,
             tainted: false,
             clock_skew: None,
             snapshot_transfer: None,
@@ -61,7 +61,7 @@ impl Environment {
     pub fn settings(&self) -> impl Iterator<Item = Setting> + use<> {
         let slowdown = self.kubernetes_slowdown;
         let settings = [
-            (self.nodes != DEFAULT_NODES).then_some(Setting::Nodes(self.nodes)),
+            (self.nodes != DEFAULT_NODE_COUNT).then_some(Setting::Nodes(self.nodes)),
             self.tainted.then_some(Setting::Tainted),
             self.clock_skew.map(Setting::ClockSkew),
             (slowdown > 1).then_some(Setting::KubernetesSlowdown(slowdown)),

@@ -62,7 +62,7 @@ struct Line<'a> {
 }
 
 impl Line<'_> {
-    fn error_for_line(self, message: impl Into<String>) -> Diagnostic {
+    fn to_diagnostic(self, message: impl Into<String>) -> Diagnostic {
         let indent = self.text.chars().take_while(|c| c.is_whitespace()).count();
         let length = self.text.trim().chars().count().max(1);
         Diagnostic::new(self.number, indent + 1, length, self.text, message)
@@ -90,7 +90,7 @@ struct ScenarioParser<'a> {
 
 impl<'a> ScenarioParser<'a> {
     fn reject(&mut self, line: &Line<'_>, message: impl Into<String>) {
-        self.diagnostics.push(line.error_for_line(message));
+        self.diagnostics.push(line.to_diagnostic(message));
     }
 
     fn parse_line(&mut self, line: &Line<'a>) {
@@ -103,7 +103,7 @@ impl<'a> ScenarioParser<'a> {
                 };
                 let place = (line.number, open.column, open.length);
                 self.diagnostics.push(Diagnostic::new(place.0, place.1, place.2, line.text, text));
-                self.recover_section(line);
+                self.enter_section_after_error(line);
                 return;
             }
         };
@@ -124,13 +124,13 @@ impl<'a> ScenarioParser<'a> {
                 let diagnostic =
                     syntax_diagnostic(&words, &mismatch, (line.number, line.text), self.place);
                 self.diagnostics.push(diagnostic);
-                self.recover_section(line);
+                self.enter_section_after_error(line);
             }
         }
     }
 
     /// Enters the section that an invalid `step` or `finally` line starts, to avoid follow-up errors.
-    fn recover_section(&mut self, line: &Line<'_>) {
+    fn enter_section_after_error(&mut self, line: &Line<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();
         match first.as_str() {
@@ -225,7 +225,7 @@ impl<'a> ScenarioParser<'a> {
             for (instruction, line) in &self.instructions {
                 let applied = state.apply_instruction(instruction);
                 if let Err(why) = applied.and_then(|()| targets.validate_instruction(instruction)) {
-                    self.diagnostics.push(line.error_for_line(why));
+                    self.diagnostics.push(line.to_diagnostic(why));
                     break; // Further errors would only be consequences of this one.
                 }
             }
@@ -257,7 +257,7 @@ impl<'a> ScenarioParser<'a> {
         for (step, line) in self.steps.iter().zip(&self.step_lines) {
             if step.instructions.is_empty() {
                 let why = "this step has no actions or expectations";
-                self.diagnostics.push(line.error_for_line(why));
+                self.diagnostics.push(line.to_diagnostic(why));
             }
         }
         let number = text.lines().count().max(1);

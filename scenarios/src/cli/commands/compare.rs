@@ -29,8 +29,8 @@ const TABLE_ROWS: [TableRow; 10] = [
     ("wall-clock seconds per day", |soak| soak.format_per_day("/wall_s")),
     ("faults per day", |soak| soak.format_per_day("/faults")),
     ("writes per day", |soak| soak.format_per_day("/clients/acknowledged")),
-    ("longest stall, s", |soak| soak.format_scaled("/longest_stall_ms", 1_000.0)),
-    ("memory, MiB", |soak| soak.format_scaled("/resident_kib", 1_024.0)),
+    ("longest stall, s", |soak| soak.format_in_units("/longest_stall_ms", 1_000.0)),
+    ("memory, MiB", |soak| soak.format_in_units("/resident_kib", 1_024.0)),
     ("verdict", |soak| format_value(&soak.verdict["verdict"])),
 ];
 
@@ -86,7 +86,7 @@ impl SoakRun {
         format!("{:.1}", self.reported_number(pointer) / self.simulated_days().max(f64::EPSILON))
     }
 
-    fn format_scaled(&self, pointer: &str, of: f64) -> String {
+    fn format_in_units(&self, pointer: &str, of: f64) -> String {
         format!("{:.1}", self.reported_number(pointer) / of)
     }
 }

@@ -68,7 +68,7 @@ impl<'a> RunOutputs<'a> {
     }
 
     /// Writes empty reports when there are no runs, replacing any left by earlier invocations.
-    pub(super) fn write_empty(&self) -> Result<(), CommandError> {
+    pub(super) fn write_empty_reports(&self) -> Result<(), CommandError> {
         if let Some(path) = &self.options.junit {
             write_output_file("junit", path, &junit::render_xml(&[]))?;
         }

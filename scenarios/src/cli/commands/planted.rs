@@ -114,7 +114,7 @@ struct BugSearch {
 }
 
 /// The run number of the first built-in scenario. Lower numbers are seeds of generated scenarios.
-const FIRST_BUILT_IN_RUN: u64 = 1 << 32;
+const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
 /// A scenario and seed that detect a planted bug.
 struct Detection {
@@ -125,9 +125,9 @@ struct Detection {
 
 impl BugSearch {
     /// Returns the scenario for a run number: 0 is the fault-free scaling scenario, N is generated from seed N, and
-    /// numbers from [`FIRST_BUILT_IN_RUN`] on are built-in scenarios.
+    /// numbers from [`BUILT_IN_RUN_OFFSET`] on are built-in scenarios.
     fn scenario_for_run(&self, run: u64) -> Scenario {
-        if let Some(file) = run.checked_sub(FIRST_BUILT_IN_RUN) {
+        if let Some(file) = run.checked_sub(BUILT_IN_RUN_OFFSET) {
             return self.files[file as usize].scenario.clone();
         }
         match run {
@@ -143,7 +143,7 @@ impl BugSearch {
             .find_map(|seed| self.try_detect(bug, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let detection = self.try_detect(bug, FIRST_BUILT_IN_RUN + index as u64)?;
+            let detection = self.try_detect(bug, BUILT_IN_RUN_OFFSET + index as u64)?;
             Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
@@ -182,7 +182,7 @@ impl BugSearch {
 }
 
 fn seed_for_run(run: u64) -> u64 {
-    if run < FIRST_BUILT_IN_RUN { run.max(1) } else { 1 }
+    if run < BUILT_IN_RUN_OFFSET { run.max(1) } else { 1 }
 }
 
 fn shrink_detection(detection: &Detection, bug: &'static PlantedBug) -> Scenario {

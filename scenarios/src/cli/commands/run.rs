@@ -60,7 +60,7 @@ pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> 
     let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
-        outputs.write_empty()?;
+        outputs.write_empty_reports()?;
     }
     let world = adapter_setup::enter_world(options, adapter.as_ref())?;
     not_offered.iter().for_each(|line| eprintln!("{line}"));

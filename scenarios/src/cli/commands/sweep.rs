@@ -35,7 +35,7 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
     }
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
-        None => kills_around_each_write(baseline.writes),
+        None => operator_kills_at_writes(baseline.writes),
         Some(text) => faults_at_intervals(text, options.every, took)?,
     };
     if scheduled_faults.is_empty() {
@@ -89,7 +89,7 @@ fn is_operator_or_api_fault(fault: &Fault) -> bool {
 }
 
 /// Returns faults that kill the operator before and after each of its first `writes` writes.
-fn kills_around_each_write(writes: u64) -> Vec<ScheduledFault> {
+fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(writes).unwrap_or(u32::MAX);
     let kills: Vec<Fault> =
         Fault::kinds().into_iter().filter(|it| it.trigger_call().is_some()).collect();
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn the_operator_is_killed_before_and_after_every_write() {
-        let scheduled_faults = kills_around_each_write(3);
+        let scheduled_faults = operator_kills_at_writes(3);
         let texts: Vec<String> = scheduled_faults.iter().map(ScheduledFault::to_string).collect();
         assert_eq!(texts.len(), 6);
         assert_eq!(texts[0], "kill the operator before its next write");

@@ -42,12 +42,12 @@ impl Environment {
     /// Such a deadline has to cover about ten pod starts in a row. Each of them takes a second
     /// times the slowdown of Kubernetes, and may wait for a cached DNS answer or for a snapshot.
     pub(crate) fn timeout_factor(&self) -> u32 {
-        const SECONDS_PER_FACTOR: u64 = 15;
+        const DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());
         let per_start = u64::from(self.kubernetes_slowdown.saturating_sub(1)) * 2
             + seconds(self.dns_cache)
             + seconds(self.snapshot_transfer) / 3;
-        u32::try_from(1 + per_start.div_ceil(SECONDS_PER_FACTOR)).unwrap_or(u32::MAX)
+        u32::try_from(1 + per_start.div_ceil(DELAY_SECS_PER_TIMEOUT_FACTOR)).unwrap_or(u32::MAX)
     }
 }
 

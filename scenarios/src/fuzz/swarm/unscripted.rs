@@ -24,7 +24,7 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
 /// The probability of enabling a fault kind whose `odds` are zero, which scripted scenarios leave out.
-const DEFAULT_KIND_PROBABILITY: f64 = 0.5;
+const UNWEIGHTED_FAULT_PROBABILITY: f64 = 0.5;
 
 /// The fault kinds enabled for one seed, and the random stream that draws from them.
 pub(super) struct UnscriptedFaults {
@@ -38,7 +38,7 @@ impl UnscriptedFaults {
         let mut kinds = allowed.to_vec();
         kinds.retain(|kind| {
             let odds = kind.definition().odds;
-            random.random_bool(if odds > 0.0 { odds } else { DEFAULT_KIND_PROBABILITY })
+            random.random_bool(if odds > 0.0 { odds } else { UNWEIGHTED_FAULT_PROBABILITY })
         });
         if kinds.is_empty() {
             kinds.extend(allowed.choose(&mut random));

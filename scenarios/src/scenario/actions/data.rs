@@ -65,14 +65,14 @@ pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
     ..DEFAULT_ACTION
 };
 
-const STOPPED_ERROR: &str = "the cluster is stopped at this point: scale it up first";
+const CLUSTER_STOPPED_ERROR: &str = "the cluster is stopped at this point: scale it up first";
 
 pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     words: "restore the cluster in place",
     meaning: "the user restores the last backup into the existing cluster; clients stop until the \
          restore completes",
     tell: |state, _| {
-        ensure(state.require_cluster()? > 0, STOPPED_ERROR)?;
+        ensure(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_backup()?;
         state.goes_back = true;
         Ok(())
@@ -117,7 +117,7 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
          revision",
     tell: |state, _| {
-        ensure(state.require_cluster()? > 0, STOPPED_ERROR)?;
+        ensure(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_restore_target()?;
         state.goes_back = true;
         Ok(())

@@ -129,7 +129,7 @@ pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
     act: |user, _, it| {
         let policy =
             AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: true };
-        Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
+        Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
     ..DEFAULT_ADVICE_ACTION
 };
@@ -140,7 +140,7 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     act: |user, _, it| {
         let policy =
             AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: false };
-        Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
+        Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
     ..DEFAULT_ADVICE_ACTION
 };
@@ -148,13 +148,13 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
 pub(crate) static IGNORE_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
     meaning: "from now on the user runs no recommended commands (the default)",
-    act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.set_policy(None))),
+    act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.set_policy(None))),
     ..DEFAULT_ADVICE_ACTION
 };
 
 pub(crate) static REPEAT_ADVICE: ActionDefinition = ActionDefinition {
     words: "rerun the last advised command",
     meaning: "the user repeats the last recommended command, even if no condition recommends it any more",
-    act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.repeat_last())),
+    act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.repeat_last())),
     ..DEFAULT_ADVICE_ACTION
 };

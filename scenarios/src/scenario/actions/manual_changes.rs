@@ -100,7 +100,7 @@ pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
     words: "force-apply an invalid manifest",
     meaning: "GitOps force-applies a manifest with an invalid version, and recreates the object if \
          the update is rejected",
-    act: |user, cluster, _| Box::pin(user.force_apply_prefixed_version(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
     ..DEFAULT_ACTION
 };
 
@@ -142,7 +142,7 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
 pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
     words: "expose the pods through a custom Service",
     meaning: "the user creates a Service for external clients and adds its selector label to the pods",
-    act: |user, cluster, _| Box::pin(user.create_label_service(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.create_custom_service(&cluster.name)),
     ..DEFAULT_ACTION
 };
 

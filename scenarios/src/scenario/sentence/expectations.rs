@@ -92,12 +92,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
     sentence_with_slots(
         "expect the EtcdUser can access only its keys within <duration>",
         "etcd lets the EtcdUser write keys under `tenant/` and no others",
-        |values| parse_tenant_access(values, true),
+        |values| parse_etcd_user_access(values, true),
     ),
     sentence_with_slots(
         "expect the EtcdUser has no access within <duration>",
         "etcd rejects all writes with the deleted EtcdUser's certificate",
-        |values| parse_tenant_access(values, false),
+        |values| parse_etcd_user_access(values, false),
     ),
     sentence_with_slots(
         "expect the status mentions <title> within <duration>",
@@ -203,7 +203,7 @@ fn parse_condition(values: &[Value]) -> Option<Expectation> {
     Some(Expectation::Condition { kind: *kind, holds: *holds, within: *within })
 }
 
-fn parse_tenant_access(values: &[Value], admitted: bool) -> Option<Expectation> {
+fn parse_etcd_user_access(values: &[Value], admitted: bool) -> Option<Expectation> {
     single_duration(values).map(|within| Expectation::Tenant { admitted, within })
 }
 

@@ -158,7 +158,7 @@ impl<'a> Campaign<'a> {
         }
         self.tally.add(&result.attempt);
         self.tally.cpu_ms += result.cpu_ms;
-        let is_new_failure = !passed && !self.count_if_known(&result.attempt);
+        let is_new_failure = !passed && !self.count_known_failure(&result.attempt);
         if is_new_failure {
             self.save_failure(result)?;
         }

@@ -62,7 +62,7 @@ impl Campaign<'_> {
     }
 
     /// If the failure has a known cause, counts it under that cause and returns `true`.
-    pub(super) fn count_if_known(&mut self, failed: &Attempt) -> bool {
+    pub(super) fn count_known_failure(&mut self, failed: &Attempt) -> bool {
         let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
             return false;
         };

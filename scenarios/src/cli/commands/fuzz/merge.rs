@@ -18,7 +18,7 @@ use crate::{
     },
     fuzz::{
         failure::{self, FuzzFailure},
-        group::by_cause,
+        group::group_by_cause,
         shard::{MergeSummary, ShardResult, SuiteResult},
         worker::Task,
     },
@@ -30,7 +30,10 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
     let shards = ShardSet::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
     let Some(first) = shards.first_result() else {
-        return Err(bad_input(format!("there is no result to merge:\n  {}", problems.join("\n  "))));
+        return Err(bad_input(format!(
+            "there is no result to merge:\n  {}",
+            problems.join("\n  ")
+        )));
     };
     let (fuzz, count) = (campaign_options(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
@@ -84,13 +87,14 @@ impl Campaign<'_> {
             result.known.into_iter().for_each(|known| self.add_known_cause(known));
             failures.extend(result.found);
         }
-        failures.retain(|found| !self.count_if_known(&found.attempt));
+        failures.retain(|found| !self.count_known_failure(&found.attempt));
         self.found = failures;
     }
 
     /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
     fn save_examples(&mut self) -> Result<(), CommandError> {
-        let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
+        let examples: Vec<_> =
+            group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
             let seed = example.attempt.seed;
             let scenario = self.saved_scenario(seed)?;

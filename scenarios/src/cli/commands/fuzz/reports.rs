@@ -14,7 +14,7 @@ use crate::{
     },
     fuzz::{
         failure::FuzzFailure,
-        group::by_cause,
+        group::group_by_cause,
         shard::{ShardResult, ShardState, build_id, result_file},
     },
     report::Verdict,
@@ -53,11 +53,11 @@ impl Campaign<'_> {
         if !self.options.wants_result.0 {
             return Ok(());
         }
-        let seeds = by_cause(&self.found).into_iter().map(|group| group.example.attempt.seed);
+        let seeds = group_by_cause(&self.found).into_iter().map(|group| group.example.attempt.seed);
         let examples = seeds.filter_map(|seed| Some((seed, self.texts.get(&seed)?.clone())));
         let result = ShardResult {
             build: current_build_id()?,
-            options: shared_options(self.options),
+            options: shard_common_args(self.options),
             shard: self.options.shard.index + 1,
             shards: self.options.shard.of,
             state: self.state,
@@ -132,7 +132,7 @@ pub(super) fn current_build_id() -> Result<String, CommandError> {
 }
 
 /// Returns the options that all shards of a campaign share. `merge` continues the campaign with them.
-fn shared_options(options: &Fuzz) -> Vec<String> {
+fn shard_common_args(options: &Fuzz) -> Vec<String> {
     let given = [
         Some(format!("--seed={}", options.seed)),
         options.seed_count().map(|seeds| format!("--seeds={seeds}")),

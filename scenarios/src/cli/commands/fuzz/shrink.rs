@@ -14,7 +14,7 @@ use crate::{
     cli::{commands::CommandError, output::format_short_duration},
     fuzz::{
         failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
-        group::by_cause,
+        group::group_by_cause,
         timed_shrink::{ShrinkLimits, SmallestFailure, shrink_with_limits},
     },
     scenario::{Scenario, ScenarioOptions},
@@ -25,7 +25,7 @@ use crate::{
 const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
 /// Shrinking skips the remaining causes when less than this is left of `--shrink-total`.
-const MIN_TIME_LEFT: Duration = Duration::from_secs(1);
+const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl Campaign<'_> {
     /// Shrinks the example of each failure cause in turn, until `--shrink-total` is used up.
@@ -33,7 +33,8 @@ impl Campaign<'_> {
         if self.options.no_shrink {
             return Ok(());
         }
-        let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
+        let examples: Vec<_> =
+            group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         let deadline = wall_time() + self.options.shrink_total.duration();
         for found in examples {
             // Skip runs that killed or hung their worker: every attempt would do so again.
@@ -42,7 +43,7 @@ impl Campaign<'_> {
                 continue;
             }
             let left = deadline.saturating_sub(wall_time());
-            let shrunk = if left < MIN_TIME_LEFT {
+            let shrunk = if left < MIN_SHRINK_TIME {
                 FuzzFailure { shrink_skipped: true, ..found }
             } else {
                 self.shrink_and_save(found, left.min(self.options.shrink_for.duration()))?

@@ -3,13 +3,13 @@
 use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
 use crate::fuzz::{
     failure::FuzzFailure,
-    group::{FailureGroup, KnownCause, by_cause},
+    group::{FailureGroup, KnownCause, group_by_cause},
     shard::FailedScenario,
     stats::CampaignStats,
 };
 
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
-const MAX_SEEDS: usize = 50;
+const MAX_LISTED_SEEDS: usize = 50;
 
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
@@ -76,17 +76,17 @@ pub(in crate::cli::output) fn failure_entries(
     found: &[FuzzFailure],
 ) -> Vec<FailureEntry> {
     let scenarios = scenarios.iter().map(FailureEntry::from_scenario);
-    scenarios.chain(by_cause(found).iter().map(FailureEntry::from_group)).collect()
+    scenarios.chain(group_by_cause(found).iter().map(FailureEntry::from_group)).collect()
 }
 
 fn format_seeds(seeds: &[u64]) -> String {
-    let listed: Vec<String> = seeds.iter().take(MAX_SEEDS).map(u64::to_string).collect();
+    let listed: Vec<String> = seeds.iter().take(MAX_LISTED_SEEDS).map(u64::to_string).collect();
     let listed = listed.join(", ");
     match seeds.len() {
         0 => "no seed".to_owned(),
         1 => format!("1 seed: {listed}"),
-        count if count <= MAX_SEEDS => format!("{count} seeds: {listed}"),
-        count => format!("{count} seeds: {listed} and {} more", count - MAX_SEEDS),
+        count if count <= MAX_LISTED_SEEDS => format!("{count} seeds: {listed}"),
+        count => format!("{count} seeds: {listed} and {} more", count - MAX_LISTED_SEEDS),
     }
 }
 
@@ -148,7 +148,7 @@ impl CampaignResult<'_> {
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
         let mut parts = vec![format!("{} of {} runs failed", tally.new_failures(), tally.runs)];
-        match by_cause(self.found).len() {
+        match group_by_cause(self.found).len() {
             0 => {}
             1 => parts.push("1 cause".to_owned()),
             causes => parts.push(format!("{causes} causes")),

@@ -15,7 +15,7 @@ use crate::{
     cli::Fuzz,
     fuzz::{
         failure::FuzzFailure,
-        group::{KnownCause, by_cause},
+        group::{KnownCause, group_by_cause},
         shard::MergeSummary,
         stats::CampaignStats,
     },
@@ -129,7 +129,7 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
         "to_reach": tally.target_count(),
         "not_reached": campaign.missing_situations(),
         "failed": found,
-        "causes": by_cause(found),
+        "causes": group_by_cause(found),
         "known": known,
         "cpu_s": Duration::from_millis(tally.cpu_ms).as_secs_f64(),
         "coverage": { "rules": rules, "actions": actions, "waiting_reasons": waiting_reasons },

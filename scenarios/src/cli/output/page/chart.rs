@@ -303,7 +303,7 @@ impl ChartBuilder<'_> {
             // Extend the label towards the middle so that it is not clipped.
             let middle = (self.canvas.left_edge() + self.canvas.right_edge()) / 2.0;
             let anchor = if x > middle { "end" } else { "start" };
-            self.draw_reason(x, &mark.what, anchor);
+            self.draw_failure_reason(x, &mark.what, anchor);
         }
     }
 
@@ -313,10 +313,10 @@ impl ChartBuilder<'_> {
         let Some(reason) = reason else { return };
         let x = self.canvas.right_edge();
         self.canvas.draw_line((x, 20.0), (x, bottom), "stroke=\"#c0262d\" stroke-width=\"3\"");
-        self.draw_reason(x, reason, "end");
+        self.draw_failure_reason(x, reason, "end");
     }
 
-    fn draw_reason(&mut self, x: f64, reason: &str, anchor: &str) {
+    fn draw_failure_reason(&mut self, x: f64, reason: &str, anchor: &str) {
         let style = format!("fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"{anchor}\"");
         self.canvas.draw_text((x, self.y), &format!("✗ {reason:.MAX_REASON_CHARS$}"), &style);
         self.y += 15.0;

@@ -13,7 +13,7 @@ const MAX_EXPANDED_EVENTS: usize = 40;
 const EVENTS_BEFORE_VIOLATION: usize = 8;
 
 /// The minimum number of occurrences for an event to be summarized as repeated.
-const MIN_REPEATS: usize = 10;
+const MIN_REPEATS_TO_SUMMARIZE: usize = 10;
 
 pub(super) fn render_list(report: &Report) -> String {
     let mut html = String::from("<section>\n<h2>What happened</h2>\n");
@@ -39,7 +39,7 @@ pub(super) fn render_list(report: &Report) -> String {
 }
 
 /// Renders the last events before the first violation. Status changes are left out because they are shown separately.
-pub(super) fn render_before_violation(report: &Report) -> String {
+pub(super) fn render_events_before_violation(report: &Report) -> String {
     let Some(violation) = report.violations.first() else { return String::new() };
     let all = report.steps.iter().flat_map(|step| &step.timeline);
     let is_relevant = |it: &&TimelineEntry| {
@@ -51,13 +51,14 @@ pub(super) fn render_before_violation(report: &Report) -> String {
     format!("<h2>Just before the violation</h2>\n{}", render_table(&last))
 }
 
-/// Writes a count for each event that occurred at least `MIN_REPEATS` times.
+/// Writes a count for each event that occurred at least `MIN_REPEATS_TO_SUMMARIZE` times.
 fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for entry in steps.iter().flat_map(|step| &step.timeline) {
         *counts.entry(&entry.what).or_default() += 1;
     }
-    let mut often: Vec<_> = counts.into_iter().filter(|(_, count)| *count >= MIN_REPEATS).collect();
+    let mut often: Vec<_> =
+        counts.into_iter().filter(|(_, count)| *count >= MIN_REPEATS_TO_SUMMARIZE).collect();
     often.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     for (what, count) in often {
         *html += &format!("<p class=\"said\">{count} times: {}</p>\n", escape(what));

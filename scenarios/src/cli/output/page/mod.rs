@@ -49,7 +49,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
         html += &format!("<p class=\"said\">{}</p>\n", escape(&line));
     }
     html += &format!("<p>reproduce: <code>{}</code></p>\n", escape(&subject.reproduce));
-    html.push_str(&events::render_before_violation(report));
+    html.push_str(&events::render_events_before_violation(report));
     let early = truncate_at_violation(report);
     html.push_str(&render_charts(report, early.as_ref(), log));
     let until_violation = early.as_ref().map(|early| log.until(early.took));

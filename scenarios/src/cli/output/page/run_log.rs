@@ -28,7 +28,7 @@ impl RunLog {
     pub fn record_event(&mut self, event: &RunEvent) {
         match event {
             RunEvent::Looked(snapshot) => self.record_snapshot(snapshot),
-            RunEvent::Marked(mark) => self.record_mark(mark),
+            RunEvent::Marked(mark) => self.record_marker(mark),
             _ => {}
         }
     }
@@ -41,7 +41,7 @@ impl RunLog {
         }
     }
 
-    fn record_mark(&mut self, mark: &Marker) {
+    fn record_marker(&mut self, mark: &Marker) {
         let bar =
             |to| FaultSpan { from: mark.at, to, what: mark.what.clone(), whom: mark.whom.clone() };
         match mark.about {
