@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::host_commands::CommandEnv;
 
 /// Returns the `POD`, `NODE`, `POD_IP` and `CONTAINER_ID` variables for a pod.
-pub(crate) fn pod_variables(pod: &Pod) -> CommandEnv {
+pub(crate) fn pod_command_env(pod: &Pod) -> CommandEnv {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
     let container = containers.into_iter().find_map(|it| it.container_id);
@@ -53,7 +53,7 @@ mod tests {
             ("POD_IP", "10.0.0.7"),
             ("CONTAINER_ID", "0123ab"),
         ];
-        assert_eq!(pod_variables(&pod), expected.map(|(name, value)| (name, value.to_owned())));
+        assert_eq!(pod_command_env(&pod), expected.map(|(name, value)| (name, value.to_owned())));
     }
 
     #[test]

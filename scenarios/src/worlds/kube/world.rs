@@ -31,7 +31,7 @@ use simulator::{clock::Clock, kubernetes::kubelet::Power, net::BoxFuture};
 use tokio::task::JoinSet;
 
 use super::{
-    command_variables::{local_source_address, pod_variables},
+    command_variables::{local_source_address, pod_command_env},
     host_commands::{CommandEnv, HostCommand, HostCommandTable},
     operator::Operator,
     pod_dialer::PodDialer,
@@ -88,18 +88,18 @@ impl KubeWorld {
     }
 
     /// Returns the command variables, including those of the fault's target pod.
-    async fn victim_variables(&self, it: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
+    async fn fault_command_env(&self, it: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&it.victim.pod).await;
         let pod =
             pod.map_err(|error| kubernetes_error(&format!("read pod {}", it.victim.pod), error))?;
-        let mut env = self.common_variables();
-        env.extend(pod_variables(&pod));
+        let mut env = self.base_command_env();
+        env.extend(pod_command_env(&pod));
         Ok(env)
     }
 
     /// Returns the variables that every host command receives.
-    fn common_variables(&self) -> CommandEnv {
+    fn base_command_env(&self) -> CommandEnv {
         let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
             ("NODES", self.dialer.node_names().join(" ")),
@@ -209,22 +209,22 @@ impl World for KubeWorld {
 
     async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiKill, HostCommand::ApiStart);
-        self.run_with_undo(it, commands, self.common_variables()).await
+        self.run_with_undo(it, commands, self.base_command_env()).await
     }
 
     async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiFreeze, HostCommand::ApiThaw);
-        self.run_with_undo(it, commands, self.common_variables()).await
+        self.run_with_undo(it, commands, self.base_command_env()).await
     }
 
     async fn kill(&self, it: &ActiveFault) -> WorldResult {
         self.commands.check_defined(HostCommand::Kill)?;
-        self.commands.run(HostCommand::Kill, &self.victim_variables(it).await?).await
+        self.commands.run(HostCommand::Kill, &self.fault_command_env(it).await?).await
     }
 
     async fn freeze(&self, it: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::Pause, HostCommand::Resume);
-        self.run_with_undo(it, commands, self.victim_variables(it).await?).await
+        self.run_with_undo(it, commands, self.fault_command_env(it).await?).await
     }
 
     /// Partitions the member. Its own node still reaches it, so probes keep passing, as when an overlay network fails.
@@ -237,7 +237,7 @@ impl World for KubeWorld {
             let pod = &it.victim.pod;
             WorldOperationError::Etcd(format!("cannot partition pod {pod}: it has no IP address"))
         })?;
-        self.register_undo_command(it, HostCommand::Heal, self.common_variables())?;
+        self.register_undo_command(it, HostCommand::Heal, self.base_command_env())?;
         for other in self.partition_peers(own) {
             let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
             if it.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
@@ -245,7 +245,7 @@ impl World for KubeWorld {
             }
             let directions = [(to, other, own), (from, own, other)].into_iter();
             for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
-                let mut env = self.common_variables();
+                let mut env = self.base_command_env();
                 env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
                 self.commands.run(HostCommand::Cut, &env).await?;
             }
@@ -259,7 +259,7 @@ impl World for KubeWorld {
             Power::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
             Power::OldFiles | Power::On => return Err(unsupported_error("")),
         };
-        self.run_with_undo(it, commands, self.victim_variables(it).await?).await
+        self.run_with_undo(it, commands, self.fault_command_env(it).await?).await
     }
 
     /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its

@@ -17,7 +17,7 @@ const DATA_LINK: &str = "..data";
 pub(super) fn replace_contents(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let old = fs::read_link(folder.join(DATA_LINK)).ok();
-    let new = next_generation(old.as_deref());
+    let new = next_data_dir(old.as_deref());
     fs::create_dir(folder.join(&new))?;
     for (name, content) in files {
         fs::write(folder.join(&new).join(name), content)?;
@@ -30,7 +30,7 @@ pub(super) fn replace_contents(folder: &Path, files: &BTreeMap<String, Vec<u8>>)
 }
 
 /// Returns the name of the next content directory: `..1`, `..2`, and so on.
-fn next_generation(old: Option<&Path>) -> PathBuf {
+fn next_data_dir(old: Option<&Path>) -> PathBuf {
     let number = old
         .and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok())
         .unwrap_or(0);
@@ -47,7 +47,7 @@ fn sync_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result
     }
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
-        if !is_internal(&name) && !name.to_str().is_some_and(|name| files.contains_key(name)) {
+        if !is_kubelet_entry(&name) && !name.to_str().is_some_and(|name| files.contains_key(name)) {
             fs::remove_file(folder.join(name))?;
         }
     }
@@ -55,7 +55,7 @@ fn sync_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result
 }
 
 /// Whether `name` is a bookkeeping entry. ConfigMap keys cannot start with `..`.
-fn is_internal(name: &OsStr) -> bool {
+fn is_kubelet_entry(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b"..")
 }
 
@@ -70,7 +70,7 @@ mod tests {
     fn visible_files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
         let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
         names
-            .filter(|name| !is_internal(name))
+            .filter(|name| !is_kubelet_entry(name))
             .map(|name| (name.to_str().unwrap().to_owned(), fs::read(folder.join(&name)).unwrap()))
             .collect()
     }

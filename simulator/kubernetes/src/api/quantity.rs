@@ -42,11 +42,12 @@ fn unit_suffix(text: &str) -> &str {
 
 fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
     if binary && amount % NANOS_PER_UNIT == 0 && (amount / NANOS_PER_UNIT).abs() >= 1024 {
-        let (number, power) = remove_factors(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
+        let (number, power) =
+            divide_out_factor(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
         let suffix = power.checked_sub(1).map_or("", |power| BINARY_SUFFIXES[power]);
         return format!("{number}{suffix}");
     }
-    let (number, power) = remove_factors(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
+    let (number, power) = divide_out_factor(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
     match DECIMAL_SUFFIXES[power] {
         ("", _) => number.to_string(),
         (_, exponent) if with_exponent => format!("{number}e{exponent}"),
@@ -129,7 +130,7 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
 
 /// Divides `number` by `factor` while it is divisible, at most `most` times. Returns the quotient and the number of
 /// divisions. Zero gives `(0, 3)`, the index of the empty decimal suffix.
-fn remove_factors(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
+fn divide_out_factor(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);
     }

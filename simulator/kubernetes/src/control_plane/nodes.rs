@@ -35,8 +35,8 @@ impl WorkerOptions {
     /// Returns the clock offset of the machine with this join index. Offsets cycle through 1, -1, 0, 1/2 and -1/2 times
     /// `clock_skew`.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
-        const SKEW_IN_HALVES: [i32; 5] = [2, -2, 0, 1, -1];
-        self.clock_skew * SKEW_IN_HALVES[index % SKEW_IN_HALVES.len()] / 2
+        const HALF_SKEW_MULTIPLIERS: [i32; 5] = [2, -2, 0, 1, -1];
+        self.clock_skew * HALF_SKEW_MULTIPLIERS[index % HALF_SKEW_MULTIPLIERS.len()] / 2
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) fn create_default_storage_class(
         "provisioner": topology.provisioner(), "reclaimPolicy": "Delete",
         "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": true,
     });
-    ignore_existing(api.create(now, "kubectl", &STORAGE_CLASSES, class));
+    ignore_already_exists(api.create(now, "kubectl", &STORAGE_CLASSES, class));
 }
 
 /// Creates a machine's Node, with a ready status, and its Lease.
@@ -107,15 +107,15 @@ pub(super) fn register_node(
     if let Ok(created) = &created {
         let mut ready = (**created).clone();
         ready["status"] = node_status(&machine.name, &machine.ip, now);
-        ignore_existing(api.update(now, "kubelet", &NODES, "status", ready));
-        ignore_existing(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
+        ignore_already_exists(api.update(now, "kubelet", &NODES, "status", ready));
+        ignore_already_exists(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
     }
-    ignore_existing(created);
+    ignore_already_exists(created);
     notes.push(TraceEntry { who: machine.name.clone(), what: "joined".to_owned() });
 }
 
 /// Ignores `AlreadyExists`, so that a pre-populated API server keeps its objects. Panics on other errors.
-fn ignore_existing<T>(result: Result<T, crate::api::ApiError>) {
+fn ignore_already_exists<T>(result: Result<T, crate::api::ApiError>) {
     if let Err(error) = result
         && error.reason != "AlreadyExists"
     {

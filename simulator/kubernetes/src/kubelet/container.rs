@@ -88,7 +88,7 @@ impl ContainerWorker {
             retry_at: None,
             probes: Vec::new(),
             last: None,
-            reported: creating_view(),
+            reported: container_creating_view(),
         }
     }
 
@@ -154,7 +154,7 @@ impl ContainerWorker {
                 ReportedState::Running { id: *id, since: *since }
             }
             (RuntimeState::Exited(ended), None) => ReportedState::Terminated(ended.clone()),
-            (RuntimeState::Fresh, None) => creating_view().state,
+            (RuntimeState::Fresh, None) => container_creating_view().state,
             (_, Some(blocked)) => ReportedState::Waiting {
                 reason: blocked.reason.clone(),
                 message: blocked.message.clone(),
@@ -241,7 +241,7 @@ impl ContainerWorker {
     }
 }
 
-fn creating_view() -> ContainerView {
+fn container_creating_view() -> ContainerView {
     let state =
         ReportedState::Waiting { reason: "ContainerCreating".to_owned(), message: String::new() };
     ContainerView { state, last: None, restarts: 0, ready: false, started: false }

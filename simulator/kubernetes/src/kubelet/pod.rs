@@ -89,7 +89,7 @@ impl PodWorker {
         if worker.has_blocked_container() {
             // A container that cannot run is reported in the status but never started.
             worker.stage_at = None;
-            worker.relist_at = Some(context.next_relist());
+            worker.relist_at = Some(context.next_relist_time());
         }
         if pods::is_finished(&worker.pod) {
             worker.stage = PodStage::Finished;
@@ -200,7 +200,7 @@ impl PodWorker {
                 let Sandbox { namespace, name, .. } = &sandbox;
                 context.cluster.trace(format_args!("sandbox of {namespace}/{name} at {ip}"));
                 self.schedule_container_starts(context);
-                self.relist_at = Some(context.next_relist());
+                self.relist_at = Some(context.next_relist_time());
             }
             Err(why) => {
                 let message = format!("Failed to create pod sandbox: {why}");

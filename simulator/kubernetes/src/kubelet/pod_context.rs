@@ -44,7 +44,7 @@ impl PodContext<'_, '_> {
     }
 
     /// Returns the time at which the kubelet next relists its containers.
-    pub(super) fn next_relist(&self) -> Timestamp {
+    pub(super) fn next_relist_time(&self) -> Timestamp {
         let period = self.timings.relist.as_nanos().max(1);
         let now = self.now().as_nanosecond() - self.node.phase.as_nanos();
         let wait = period - now.rem_euclid(period);

@@ -160,7 +160,7 @@ impl PodWorker {
                 let key = (self.pod.namespace(), self.pod.name());
                 context.cluster.trace(format_args!("start {}/{} {name}", key.0, key.1));
                 self.containers[index].record_start(id, now);
-                self.relist_at = Some(context.next_relist());
+                self.relist_at = Some(context.next_relist_time());
             }
             Err(failed) => self.handle_start_failure(index, &container.image, failed, context),
         }
@@ -204,7 +204,7 @@ impl PodWorker {
         self.containers[index].blocked =
             Some(WaitingReason { reason: failed.reason, message: failed.message });
         self.schedule_retry(index, context);
-        self.relist_at = Some(context.next_relist());
+        self.relist_at = Some(context.next_relist_time());
     }
 
     fn mark_blocked(
@@ -220,7 +220,7 @@ impl PodWorker {
         context.cluster.record_container_event(&self.pod, &container.name, event, &text);
         container.blocked = Some(WaitingReason { reason: reason.to_owned(), message });
         self.schedule_retry(index, context);
-        self.relist_at = Some(context.next_relist());
+        self.relist_at = Some(context.next_relist_time());
     }
 
     /// Schedules a later pod sync that retries the container's start.
@@ -277,7 +277,7 @@ impl PodWorker {
             container.refresh_view(context.now());
             self.sync_at = Some(context.now());
         } else {
-            self.relist_at = Some(context.next_relist());
+            self.relist_at = Some(context.next_relist_time());
         }
         self.schedule_teardown_if_stopped(context);
     }

@@ -66,7 +66,7 @@ pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
     });
     if !view.inits.is_empty() {
         status["initContainerStatuses"] = init_statuses(pod, view);
-        if !are_initialized(view) {
+        if !is_pod_initialized(view) {
             for container in status["containerStatuses"].as_array_mut().into_iter().flatten() {
                 container["state"] = json!({"waiting": {"reason": "PodInitializing"}});
             }
@@ -91,7 +91,7 @@ fn has_succeeded(container: &ContainerView) -> bool {
     matches!(&container.state, ReportedState::Terminated(ended) if ended.code == 0)
 }
 
-fn are_initialized(view: &PodView) -> bool {
+fn is_pod_initialized(view: &PodView) -> bool {
     view.inits.iter().all(has_succeeded)
 }
 
@@ -109,7 +109,7 @@ fn init_statuses(pod: &Value, view: &PodView) -> Value {
 }
 
 fn pod_phase(pod: &Value, view: &PodView) -> &'static str {
-    if !are_initialized(view) {
+    if !is_pod_initialized(view) {
         let failed = |it: &ContainerView| matches!(&it.state, ReportedState::Terminated(end) if end.code != 0);
         let is_final = pod["spec"]["restartPolicy"] == "Never";
         return if is_final && view.inits.iter().any(failed) { "Failed" } else { "Pending" };
@@ -168,7 +168,7 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
         let message = format!("containers with incomplete status: [{}]", pending.join(" "));
         put("Initialized", false, "ContainersNotInitialized", &message);
     }
-    let (ready, reason, message) = containers_ready(pod, view, phase);
+    let (ready, reason, message) = readiness_condition(pod, view, phase);
     let unmet = unmet_readiness_gates(pod);
     if ready && !unmet.is_empty() {
         put("Ready", false, "ReadinessGatesNotReady", &unmet);
@@ -180,7 +180,7 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
     conditions
 }
 
-fn containers_ready(pod: &Value, view: &PodView, phase: &str) -> (bool, &'static str, String) {
+fn readiness_condition(pod: &Value, view: &PodView, phase: &str) -> (bool, &'static str, String) {
     match phase {
         "Succeeded" => return (false, "PodCompleted", String::new()),
         "Failed" => return (false, "PodFailed", String::new()),

@@ -212,7 +212,7 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
             let (found, expected) =
                 (without_server_metadata(&found), without_server_metadata(expected));
             // Ignore the defaults that the real server added; patching does not apply defaults.
-            assert_same(&found, &intersect(&expected, &found), what);
+            assert_same(&found, &keep_shared_fields(&expected, &found), what);
         }
         (Err(error), None) => assert_eq!(error.to_string(), step["error"], "{what}"),
         (result, _) => panic!("{what}: {result:?}"),
@@ -220,16 +220,16 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
 }
 
 /// Returns `object` restricted to the fields that `like` also has.
-fn intersect(object: &Value, like: &Value) -> Value {
+fn keep_shared_fields(object: &Value, like: &Value) -> Value {
     match (object, like) {
         (Value::Object(object), Value::Object(like)) => {
             let both = object.iter().filter_map(|(name, value)| {
-                Some((name.clone(), intersect(value, like.get(name)?)))
+                Some((name.clone(), keep_shared_fields(value, like.get(name)?)))
             });
             Value::Object(both.collect())
         }
         (Value::Array(object), Value::Array(like)) if object.len() == like.len() => {
-            object.iter().zip(like).map(|(object, like)| intersect(object, like)).collect()
+            object.iter().zip(like).map(|(object, like)| keep_shared_fields(object, like)).collect()
         }
         _ => object.clone(),
     }

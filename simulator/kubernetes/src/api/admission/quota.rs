@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Resources that every container must specify if a quota covers them.
-const REQUIRED_WITH_QUOTA: [&str; 6] =
+const MANDATORY_RESOURCES: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 
 impl ApiServer {
@@ -68,7 +68,7 @@ impl ApiServer {
 fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let limited = parse_resource_list(&quota["status"]["hard"]);
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let limits = REQUIRED_WITH_QUOTA.into_iter();
+    let limits = MANDATORY_RESOURCES.into_iter();
     for name in limits.filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
         for container in usage::containers(spec) {

@@ -15,7 +15,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::unit_usage("resourcequotas"),
+    uses: |_| usage::usage_of_one("resourcequotas"),
     ..Kind::DEFAULTS
 });
 

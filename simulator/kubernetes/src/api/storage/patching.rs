@@ -67,7 +67,7 @@ impl ApiServer {
     }
 
     /// Returns the result of a server-side apply of `applied` to `live`.
-    pub(crate) fn merge_applied(
+    pub(crate) fn merge_apply_patch(
         &self,
         writer: &WriteContext,
         r: &Resource,

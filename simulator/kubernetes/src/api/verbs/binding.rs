@@ -54,7 +54,7 @@ impl ApiServer {
     }
 
     pub(crate) fn handle_binding(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
-        let (writer, binding) = self.read_pod_action(call, target, "Binding")?;
+        let (writer, binding) = self.read_subresource_body(call, target, "Binding")?;
         let node = binding["target"]["name"].as_str().unwrap_or_default();
         if node.is_empty() {
             let why = "Binding.core \"\" is invalid: target.name: Required value";

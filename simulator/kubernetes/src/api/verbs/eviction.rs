@@ -58,7 +58,7 @@ impl ApiServer {
     }
 
     pub(crate) fn handle_eviction(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
-        let (writer, eviction) = self.read_pod_action(call, target, "Eviction")?;
+        let (writer, eviction) = self.read_subresource_body(call, target, "Eviction")?;
         let given = &eviction["deleteOptions"];
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let options = DeleteOptions {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::{
     rest::{ApiCall, HandlerResult, Target},
     write::{
-        check_has_type_meta, check_kind_matches, match_apply_path, match_request_path, patch_kind,
+        align_apply_with_url, align_with_url, check_has_type_meta, check_kind_matches, patch_kind,
     },
 };
 use crate::{
@@ -49,7 +49,7 @@ impl ApiServer {
             }
             Some(_) => json::parse_patch(call.request.body())?.value,
             None if verb == "update" => {
-                match_request_path(target, self.read_body(call, r, &mut writer)?)?
+                align_with_url(target, self.read_body(call, r, &mut writer)?)?
             }
             None => Value::Null,
         };
@@ -144,7 +144,7 @@ fn apply_scale(
         let what = "create manager for existing fields: failed to convert live object";
         return Err(conversion_error(what, &scale, ("", "")));
     }
-    let (placed, misplaced) = match_apply_path(target, applied.clone())?;
+    let (placed, misplaced) = align_apply_with_url(target, applied.clone())?;
     let force = call.query.is_enabled("force");
     let written = patching::server_side_apply(Some(owned), &placed, manager, force, shape)?;
     let same = misplaced.is_none() && written["spec"] == owned["spec"];

@@ -38,7 +38,7 @@ impl ApiServer {
             return Err(ApiError::method_not_allowed());
         }
         let (writer, object) = self.read_object(call, &target.r)?;
-        let object = match_request_path(target, object)?;
+        let object = align_with_url(target, object)?;
         let written = self.create_as(&writer, &target.r, object)?;
         self.write_response(call, &target.r, 201, written)
     }
@@ -46,7 +46,7 @@ impl ApiServer {
     pub(crate) fn handle_update(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
         let (writer, object) = self.read_object(call, &target.r)?;
         let name = target.name();
-        let mut object = match_request_path(target, object)?;
+        let mut object = align_with_url(target, object)?;
         let live = self.store.get(&target.r.id, target.namespace(), name);
         let exists = live.is_some();
         if let Some(live) = live {
@@ -90,14 +90,14 @@ impl ApiServer {
         }
         let live = live.ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
         let patched = self.apply_patch(&target.r, kind, &live, &patch.value)?;
-        let patched = match_request_path(target, patched)?;
-        self.check_patched(&target.r, &patched)?;
+        let patched = align_with_url(target, patched)?;
+        self.check_patched_object(&target.r, &patched)?;
         let written = self.update_as(&writer, &target.r, &target.subresource, patched)?;
         self.write_response(call, &target.r, 200, written)
     }
 
     /// Checks that a patched object still decodes as its kind. The error differs from that for an invalid request body.
-    fn check_patched(&self, r: &Resource, patched: &Value) -> ApiResult<()> {
+    fn check_patched_object(&self, r: &Resource, patched: &Value) -> ApiResult<()> {
         let Some(of) = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind) else {
             return Ok(());
         };
@@ -123,18 +123,18 @@ impl ApiServer {
         let given = (applied.namespace().to_owned(), applied.name().to_owned());
         check_kind_matches(r, &applied)?;
         let (mut applied, misplaced) = match live {
-            Some(_) => match_apply_path(target, applied)?,
-            None => (match_request_path(target, applied)?, None),
+            Some(_) => align_apply_with_url(target, applied)?,
+            None => (align_with_url(target, applied)?, None),
         };
         check_type_meta(r, &mut applied)?;
         if live.is_none() {
             // There is no live object to compare the `resourceVersion` with.
             metadata::metadata_mut(&mut applied).remove("resourceVersion");
         }
-        retain_endpoint_fields(r, &target.subresource, &mut applied);
+        retain_writable_fields(r, &target.subresource, &mut applied);
         let force = call.query.is_enabled("force");
         let merged = self
-            .merge_applied(writer, r, &target.subresource, live, &applied, force)
+            .merge_apply_patch(writer, r, &target.subresource, live, &applied, force)
             .map_err(|error| add_object_to_error(r, (&given.0, &given.1), error))?;
         if let Some(error) = misplaced {
             return Err(error);
@@ -175,7 +175,7 @@ impl ApiServer {
     }
 
     /// Parses a `Binding` or `Eviction` (`kind`), which must be named after the pod in the path.
-    pub(super) fn read_pod_action<'c>(
+    pub(super) fn read_subresource_body<'c>(
         &self,
         call: &'c ApiCall,
         target: &Target,
@@ -284,7 +284,7 @@ pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()>
 
 /// Sets a missing namespace from the request path. Rejects an object whose name is missing, or whose name or namespace
 /// differs from the path.
-pub(crate) fn match_request_path(target: &Target, mut object: Value) -> ApiResult<Value> {
+pub(crate) fn align_with_url(target: &Target, mut object: Value) -> ApiResult<Value> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
         let found = type_name(&object["metadata"]);
         let kind = &target.r.kind;
@@ -318,16 +318,16 @@ pub(crate) fn match_request_path(target: &Target, mut object: Value) -> ApiResul
     Ok(object)
 }
 
-/// Like `match_request_path`, for a server-side apply to an existing object, where the name is optional. A mismatch is
+/// Like `align_with_url`, for a server-side apply to an existing object, where the name is optional. A mismatch is
 /// returned beside the object, because field conflicts are reported first.
-pub(crate) fn match_apply_path(
+pub(crate) fn align_apply_with_url(
     target: &Target,
     mut applied: Value,
 ) -> ApiResult<(Value, Option<ApiError>)> {
     if matches!(applied["metadata"], Value::Null | Value::Object(_)) && applied.name().is_empty() {
         metadata::metadata_mut(&mut applied).insert("name".into(), target.name().into());
     }
-    match match_request_path(target, applied.clone()) {
+    match align_with_url(target, applied.clone()) {
         Ok(placed) => Ok((placed, None)),
         Err(error) if applied["metadata"].is_object() => Ok((applied, Some(error))),
         Err(error) => Err(error),
@@ -347,7 +347,7 @@ fn add_object_to_error(r: &Resource, (namespace, name): (&str, &str), error: Api
 }
 
 /// Removes the fields that this endpoint does not write: `status` for the main resource, and the spec for `status`.
-fn retain_endpoint_fields(r: &Resource, subresource: &str, applied: &mut Value) {
+fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {
         "status" => {

@@ -78,7 +78,8 @@ impl ApiServer {
         for (group, versions) in groups {
             let describe = |version: String| {
                 let resources = &served[&(group.clone(), version.clone())];
-                let resources: Vec<Value> = resources.iter().map(describe_aggregated).collect();
+                let resources: Vec<Value> =
+                    resources.iter().map(aggregated_resource_entry).collect();
                 json!({"version": version, "resources": resources, "freshness": "Current"})
             };
             let versions: Vec<Value> = versions.into_iter().map(describe).collect();
@@ -150,7 +151,7 @@ fn describe_resource(r: &Arc<Resource>) -> Vec<Value> {
     std::iter::once(own).chain(subresources).collect()
 }
 
-fn describe_aggregated(r: &Arc<Resource>) -> Value {
+fn aggregated_resource_entry(r: &Arc<Resource>) -> Value {
     let own_kind = json!({"group": r.group, "version": r.version, "kind": r.kind});
     let scope = if r.namespaced { "Namespaced" } else { "Cluster" };
     let mut described = json!({

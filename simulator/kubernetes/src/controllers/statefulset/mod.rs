@@ -103,7 +103,7 @@ fn claim_pods(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<
 }
 
 /// The inputs of one reconcile of a StatefulSet.
-struct SetState<'a> {
+struct SyncContext<'a> {
     set: &'a Value,
     spec: StatefulSetSpec,
     revisions: revisions::RevisionHistory,
@@ -118,8 +118,8 @@ fn sync_stateful_set(
     let revisions = revisions::resolve(cluster, set)?;
     let spec = StatefulSetSpec::from_set(set);
     let sorted = StatefulSetPods::classify(set.name(), &spec, pods);
-    let state = SetState { set, spec, revisions, pods: sorted };
-    let stale = stale_ordinals(cluster, &state);
+    let state = SyncContext { set, spec, revisions, pods: sorted };
+    let stale = stale_claim_ordinals(cluster, &state);
     let update = state.revisions.update.name();
     let steps = plan::plan(&state.spec, &state.pods, update, &stale, cluster.now());
 
@@ -141,8 +141,8 @@ fn next_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> 
     }
 }
 
-fn stale_ordinals(cluster: &ControllerClient, state: &SetState) -> BTreeSet<i64> {
-    let SetState { set, spec, pods, .. } = state;
+fn stale_claim_ordinals(cluster: &ControllerClient, state: &SyncContext) -> BTreeSet<i64> {
+    let SyncContext { set, spec, pods, .. } = state;
     if !claims::RetentionPolicy::from_set(set).delete_when_scaled {
         return BTreeSet::new();
     }
@@ -165,8 +165,8 @@ fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec
         .collect()
 }
 
-fn execute_step(cluster: &mut ControllerClient, state: &SetState, step: &Step) -> ApiResult {
-    let SetState { set, pods, .. } = state;
+fn execute_step(cluster: &mut ControllerClient, state: &SyncContext, step: &Step) -> ApiResult {
+    let SyncContext { set, pods, .. } = state;
     match step {
         Step::Create(ordinal) => create_pod(cluster, state, *ordinal),
         Step::EnsureClaims(ordinal) => ensure_claims(cluster, set, *ordinal),
@@ -188,8 +188,8 @@ fn execute_step(cluster: &mut ControllerClient, state: &SetState, step: &Step) -
     }
 }
 
-fn create_pod(cluster: &mut ControllerClient, state: &SetState, ordinal: i64) -> ApiResult {
-    let SetState { set, spec, revisions, .. } = state;
+fn create_pod(cluster: &mut ControllerClient, state: &SyncContext, ordinal: i64) -> ApiResult {
+    let SyncContext { set, spec, revisions, .. } = state;
     let current = match spec.partition {
         Some(partition) => ordinal < spec.start + partition,
         None if spec.rolling => {
@@ -256,11 +256,11 @@ fn ensure_claims(cluster: &mut ControllerClient, set: &Value, ordinal: i64) -> A
 
 fn apply_claim_retention(
     cluster: &mut ControllerClient,
-    state: &SetState,
+    state: &SyncContext,
     ordinal: i64,
     pod_uid: &str,
 ) -> ApiResult {
-    let SetState { set, spec, .. } = state;
+    let SyncContext { set, spec, .. } = state;
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
         let in_range = spec.contains_ordinal(ordinal);
@@ -273,8 +273,8 @@ fn apply_claim_retention(
     Ok(())
 }
 
-fn update_status(cluster: &mut ControllerClient, state: &SetState, replaced: bool) -> ApiResult {
-    let SetState { set, spec, revisions, pods } = state;
+fn update_status(cluster: &mut ControllerClient, state: &SyncContext, replaced: bool) -> ApiResult {
+    let SyncContext { set, spec, revisions, pods } = state;
     let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
     let names = status::StatusRevisions {
         current: revisions.current.name(),

@@ -28,7 +28,7 @@ pub(super) struct RevisionHistory {
 
 /// Finds a set's current and update revisions, creating the update revision if it is missing.
 pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<RevisionHistory> {
-    let mut all = list_and_adopt(cluster, set)?;
+    let mut all = claim_revisions(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
     let data = revision_data(set);
     let next = all.last().map_or(1, |last| revision_number(last) + 1);
@@ -82,7 +82,7 @@ pub(super) fn truncate_history(
     Ok(())
 }
 
-fn list_and_adopt(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<Value>>> {
+fn claim_revisions(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<Value>>> {
     let mut found = Vec::new();
     for revision in cluster.list(&CONTROLLER_REVISIONS, Some(set.namespace())) {
         match revision.controller() {
@@ -152,14 +152,14 @@ fn revision_data(set: &Value) -> Value {
 
 /// Hashes revision data with FNV-1 and encodes it without vowels, like all generated names.
 fn hash(data: &Value, collisions: i64) -> String {
-    const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+    const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let text = format!("{data}{collisions}");
     let hash = text
         .bytes()
         .fold(0x811c_9dc5_u32, |hash, byte| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte));
     hash.to_string()
         .bytes()
-        .map(|digit| char::from(LETTERS[usize::from(digit) % LETTERS.len()]))
+        .map(|digit| char::from(HASH_ALPHABET[usize::from(digit) % HASH_ALPHABET.len()]))
         .collect()
 }
 

@@ -54,12 +54,12 @@ impl Comparer {
         }
         let (old_walk, new_walk) = (traversal_kind(node, old), traversal_kind(node, new));
         let leaf = match (old, new) {
-            (_, None) => self.visit_as(old_walk, old, new, node),
+            (_, None) => self.visit_by_kind(old_walk, old, new, node),
             (Some(_), Some(_)) if old_walk != new_walk => {
-                self.visit_as(old_walk, old, new, node);
-                self.visit_as(new_walk, old, new, node)
+                self.visit_by_kind(old_walk, old, new, node);
+                self.visit_by_kind(new_walk, old, new, node)
             }
-            _ => self.visit_as(new_walk, old, new, node),
+            _ => self.visit_by_kind(new_walk, old, new, node),
         };
         if !leaf && old.is_none() {
             self.comparison.added.insert(&self.path);
@@ -69,7 +69,7 @@ impl Comparer {
     }
 
     /// Compares the values as the given kind. Returns whether they were compared as a leaf.
-    fn visit_as(
+    fn visit_by_kind(
         &mut self,
         how: TraversalKind,
         old: Option<&Value>,

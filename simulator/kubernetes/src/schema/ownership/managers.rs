@@ -67,7 +67,7 @@ pub(super) fn read(object: &Value) -> ManagedFields {
 }
 
 /// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
-pub(super) fn requests_reset(object: &Value) -> bool {
+pub(super) fn resets_managed_fields(object: &Value) -> bool {
     let entries = &object["metadata"]["managedFields"];
     *entries == json!([]) || *entries == json!([{}])
 }

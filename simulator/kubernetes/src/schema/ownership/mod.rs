@@ -123,7 +123,7 @@ pub fn track_update(
     let empty = empty_object(schema, new);
     let old = old.unwrap_or(&empty);
     update::record_update(&mut managers, old, &result, manager, schema);
-    update::cap_updaters(&mut managers);
+    update::cap_update_managers(&mut managers);
     managers::write(&mut result, &managers);
     result
 }
@@ -162,7 +162,7 @@ fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> M
     if !manager.subresource.is_empty() {
         return live();
     }
-    if managers::requests_reset(new) {
+    if managers::resets_managed_fields(new) {
         return ManagedFields::new();
     }
     let sent = managers::read(new);

@@ -81,17 +81,17 @@ pub(super) fn record_update(
 }
 
 /// The maximum number of `Update` entries. The oldest beyond it are merged per API version.
-const MAX_UPDATERS: usize = 10;
+const MAX_UPDATE_MANAGERS: usize = 10;
 
 /// Merges the oldest updaters beyond the cap into an entry named `ancient-changes`.
-pub(super) fn cap_updaters(managers: &mut ManagedFields) {
+pub(super) fn cap_update_managers(managers: &mut ManagedFields) {
     let mut updaters: Vec<_> = managers
         .iter()
         .filter(|(identity, _)| identity.operation == Operation::Update)
         .map(|(identity, entry)| (entry.time.map_or(0, |t| t.as_second()), identity.clone()))
         .collect();
     updaters.sort();
-    let mut excess = updaters.len().saturating_sub(MAX_UPDATERS);
+    let mut excess = updaters.len().saturating_sub(MAX_UPDATE_MANAGERS);
     let mut oldest: BTreeMap<String, ManagerId> = BTreeMap::new();
     for (_, identity) in updaters {
         if excess == 0 {

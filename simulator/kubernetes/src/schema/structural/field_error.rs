@@ -89,7 +89,7 @@ impl FieldError {
     }
 
     /// Whether this error prevents CEL rules from being evaluated.
-    pub(super) fn blocks_rules(&self) -> bool {
+    pub(super) fn blocks_cel_rules(&self) -> bool {
         use ErrorKind::{NotSupported, Required, TooLong, TooMany, TypeInvalid};
         matches!(self.kind, NotSupported | Required | TooLong | TooMany | TypeInvalid)
     }

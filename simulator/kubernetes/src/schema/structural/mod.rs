@@ -63,7 +63,7 @@ impl StructuralSchema {
             errors.extend(list_types::validate(object, &self.root, &root));
         }
         if rules::has_rules(&self.root) {
-            if errors.iter().any(FieldError::blocks_rules) {
+            if errors.iter().any(FieldError::blocks_cel_rules) {
                 errors.push(FieldError::rules_not_checked());
             } else {
                 errors.extend(rules::validate(object, old, &self.root));

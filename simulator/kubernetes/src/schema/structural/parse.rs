@@ -47,7 +47,7 @@ fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaLevel) -> Schema
         nullable: reader.get_bool("nullable"),
         default: fields.get("default").filter(|value| !value.is_null()).cloned(),
         properties: reader.parse_properties(level)?,
-        entries: reader.parse_entries(level)?,
+        entries: reader.parse_additional_properties(level)?,
         items: reader.parse_subschema("items", level)?,
         preserves_unknown: reader.get_bool("x-kubernetes-preserve-unknown-fields"),
         embedded_resource: reader.get_bool("x-kubernetes-embedded-resource"),
@@ -82,7 +82,10 @@ impl KeywordReader<'_> {
         parsed.collect()
     }
 
-    fn parse_entries(&self, level: SchemaLevel) -> SchemaResult<AdditionalProperties> {
+    fn parse_additional_properties(
+        &self,
+        level: SchemaLevel,
+    ) -> SchemaResult<AdditionalProperties> {
         Ok(match self.fields.get("additionalProperties") {
             None => AdditionalProperties::Unspecified,
             Some(Value::Bool(true)) => AdditionalProperties::Any,

@@ -12,7 +12,7 @@ use crate::schema::structural::schema::{JsonType, Schema};
 
 /// The schema of a CEL expression, and whether it is a whole resource with metadata. `None` if the expression is
 /// computed or refers to a value without a schema.
-type Inferred<'a> = Option<(&'a Schema, bool)>;
+type InferredType<'a> = Option<(&'a Schema, bool)>;
 
 /// Checks a CEL rule against the schema.
 ///
@@ -32,7 +32,7 @@ fn infer_schema<'a>(
     expr: &IdedExpr,
     root: &'a Schema,
     object: bool,
-) -> Result<Inferred<'a>, String> {
+) -> Result<InferredType<'a>, String> {
     let visit = |expr| infer_schema(expr, root, object);
     match &expr.expr {
         Expr::Ident(name) if name == "self" || name == "oldSelf" => {
@@ -50,7 +50,7 @@ fn infer_schema<'a>(
                 (call.func_name.as_str(), operands.first())
             {
                 let below = schema.items.as_deref().or(schema.entries.schema());
-                return Ok(below.and_then(inferred_from));
+                return Ok(below.and_then(infer_field_type));
             }
         }
         Expr::List(list) => list.elements.iter().try_for_each(|expr| visit(expr).map(drop))?,
@@ -69,18 +69,22 @@ fn infer_schema<'a>(
     Ok(None)
 }
 
-fn inferred_from(schema: &Schema) -> Inferred<'_> {
+fn infer_field_type(schema: &Schema) -> InferredType<'_> {
     Some((schema, schema.embedded_resource))
 }
 
-fn select_field<'a>(schema: &'a Schema, object: bool, name: &str) -> Result<Inferred<'a>, String> {
+fn select_field<'a>(
+    schema: &'a Schema,
+    object: bool,
+    name: &str,
+) -> Result<InferredType<'a>, String> {
     if object && ["apiVersion", "kind", "metadata"].contains(&name) {
         return Ok(None);
     }
     let mut properties = schema.properties.iter();
     let property = properties.find(|(field, _)| cel_value::escape_field_name(field) == name);
     if let Some(below) = property.map(|(_, below)| below).or(schema.entries.schema()) {
-        return Ok(inferred_from(below));
+        return Ok(infer_field_type(below));
     }
     if schema.kind != Some(JsonType::Object) || schema.properties.is_empty() {
         return Ok(None);
