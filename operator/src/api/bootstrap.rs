@@ -60,7 +60,7 @@ pub struct Restore {
     /// Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
     /// whole backup is restored; with `latest`, so are all later writes that continuous backup has stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::number_or_text")]
+    #[schemars(schema_with = "schema::integer_or_string")]
     pub to: Option<serde_json::Value>,
     /// Secret with the `age-keygen` key files that decrypt the backup. Defaults to `spec.backup.identitySecretRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

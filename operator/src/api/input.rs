@@ -26,7 +26,7 @@ const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
 /// The schema `format` of a restore target. Like a quantity it is an integer or a string, but its syntax differs.
-pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
+pub(super) const TARGET_SCHEMA_FORMAT: &str = "restore-target";
 
 /// The normalized fields of a spec, and the errors found while parsing it.
 pub(super) struct ParsedSpec {
@@ -81,7 +81,10 @@ impl ParsedSpec {
     }
 
     /// Returns the parse errors or, if there are none, those that `validate` finds in the parsed spec.
-    pub(super) fn errors_or(self, validate: impl FnOnce() -> Vec<SpecError>) -> Vec<SpecError> {
+    pub(super) fn errors_or_validate(
+        self,
+        validate: impl FnOnce() -> Vec<SpecError>,
+    ) -> Vec<SpecError> {
         if self.errors.is_empty() { validate() } else { self.errors }
     }
 }
@@ -107,7 +110,7 @@ impl SpecParser<'_> {
             Some("array") => self.parse_array(value, schema, path),
             Some("integer") => self.parse_integer(&value, schema, path),
             Some("boolean") => self.parse_bool(&value, path),
-            _ if schema["format"] == RESTORE_TARGET_FORMAT => {
+            _ if schema["format"] == TARGET_SCHEMA_FORMAT => {
                 self.parse_string(as_integer(&value).map_or(value, Value::from), schema, path)
             }
             _ if schema["x-kubernetes-int-or-string"] == true
@@ -142,7 +145,7 @@ impl SpecParser<'_> {
         };
         let before = self.0.len();
         let mut read = Map::new();
-        for (name, value) in without_shadowing_defaults(written, schema) {
+        for (name, value) in drop_shadowing_defaults(written, schema) {
             let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
@@ -278,10 +281,7 @@ impl SpecParser<'_> {
 
 /// Drops a field that has its default value if the user also wrote it in another case (`Size` next to `size`). CRDs of
 /// earlier releases fill in such defaults, and the user's value must win.
-fn without_shadowing_defaults(
-    mut written: Map<String, Value>,
-    schema: &Value,
-) -> Map<String, Value> {
+fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {
         written.get(*name) == known[*name].get("default")

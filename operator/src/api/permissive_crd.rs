@@ -8,7 +8,7 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
 
-use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
+use super::input::{QUANTITY_FORMAT, TARGET_SCHEMA_FORMAT};
 
 /// Schema keywords that make the API server reject values.
 const VALIDATION_KEYWORDS: [&str; 13] = [
@@ -175,7 +175,7 @@ fn normalize_formats(schema: &mut Value) {
         Value::Object(fields) => {
             match fields.get("format").and_then(Value::as_str) {
                 Some("uint32" | "uint64") => drop(fields.insert("format".into(), json!("int64"))),
-                Some(QUANTITY_FORMAT | RESTORE_TARGET_FORMAT) => drop(fields.remove("format")),
+                Some(QUANTITY_FORMAT | TARGET_SCHEMA_FORMAT) => drop(fields.remove("format")),
                 _ => {}
             }
             fields.values_mut().for_each(normalize_formats);

@@ -6,7 +6,7 @@
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
+use super::input::{QUANTITY_FORMAT, TARGET_SCHEMA_FORMAT};
 
 /// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
@@ -34,11 +34,11 @@ pub(super) fn time(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Schema of a restore target: an integer or a string.
-pub(super) fn number_or_text(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn integer_or_string(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
         "x-kubernetes-int-or-string": true,
-        "format": RESTORE_TARGET_FORMAT,
+        "format": TARGET_SCHEMA_FORMAT,
     })
 }
 

@@ -311,7 +311,7 @@ impl ClusterIdentity {
         let mut hash = Sha1::new();
         hash.update(self.peer_url(ordinal));
         hash.update(token);
-        first_eight_bytes(&hash.finalize())
+        id_from_digest(&hash.finalize())
     }
 
     /// The cluster ID that etcd computes when bootstrapped with this many members.
@@ -386,10 +386,10 @@ pub(crate) fn cluster_id(mut members: Vec<u64>) -> u64 {
     for id in members {
         hash.update(id.to_be_bytes());
     }
-    first_eight_bytes(&hash.finalize())
+    id_from_digest(&hash.finalize())
 }
 
-fn first_eight_bytes(digest: &[u8]) -> u64 {
+fn id_from_digest(digest: &[u8]) -> u64 {
     digest.iter().take(8).fold(0, |id, byte| (id << 8) | u64::from(*byte))
 }
 

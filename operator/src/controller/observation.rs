@@ -44,12 +44,12 @@ impl ReconcileRound<'_> {
         mut objects: ClusterObjects,
     ) -> Result<ControlFlow<NextRound, Observation>, ReconcileFailed> {
         let began = Instant::now();
-        let has_live_pods = self.add_known_state(&mut objects.observed);
+        let has_live_pods = self.add_remembered_state(&mut objects.observed);
         if !self.desired.deleting {
             self.apply_retention_policy(&mut objects).await?;
             let can_create_pods = self.observe_kubernetes(&mut objects).await?;
             if can_create_pods {
-                self.prompt_pod_creation(&mut objects).await?;
+                self.trigger_pod_creation(&mut objects).await?;
             }
         }
         let ClusterObjects { observed, live } = objects;
@@ -62,7 +62,7 @@ impl ReconcileRound<'_> {
 
     /// Adds the state that earlier rounds have established. Returns whether the pods were read from the API server
     /// instead of the cache.
-    fn add_known_state(&mut self, observed: &mut Observed) -> bool {
+    fn add_remembered_state(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         observed.certificates = self.certificates.state.clone();
         observed.corruption = self.context.memory.cached_corruption_verdict(self.cluster);
@@ -163,7 +163,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Prompts the StatefulSet controller to create missing pods. After failures, it backs off for minutes.
-    async fn prompt_pod_creation(
+    async fn trigger_pod_creation(
         &self,
         objects: &mut ClusterObjects,
     ) -> Result<(), ReconcileFailed> {

@@ -92,7 +92,7 @@ impl ReconcileRound<'_> {
 
     /// Whether the lack of a quorum may be just a leader election. An outage is reported only after
     /// [`ELECTION_GRACE_PERIOD`], and never from a single observation: the operator itself may have been paused.
-    pub(super) fn may_be_electing(&mut self, observed: &Observed, began: Instant) -> bool {
+    pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
             return false;

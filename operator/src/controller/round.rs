@@ -60,7 +60,7 @@ impl ReconcileRound<'_> {
             plan.waiting = Some(refusal);
         }
         let outcome = done.as_ref().unwrap_or(&Outcome::Nothing);
-        let electing = self.may_be_electing(observed, observation.began);
+        let electing = self.may_be_electing_leader(observed, observation.began);
         let state = state_after_tasks(observed, results);
         let is_reported = self.report_status(&plan, &state, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);

@@ -111,7 +111,7 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
         .modify(|cluster| cluster.managed_fields_mut().clear())
         .reflect(writer)
         .applied_objects()
-        .predicate_filter(reconcile_trigger, PredicateConfig::default());
+        .predicate_filter(reconcile_trigger_hash, PredicateConfig::default());
     let clusters = drop_watch_errors(clusters).boxed();
     let mut owned = Vec::new();
     let changed = Arc::<Notify>::default();
@@ -255,7 +255,7 @@ fn paged_watcher_config() -> watcher::Config {
 
 /// Hashes the parts of a cluster that trigger a reconcile. The status is excluded: two operators with different views
 /// would otherwise trigger each other forever.
-fn reconcile_trigger(cluster: &EtcdCluster) -> Option<u64> {
+fn reconcile_trigger_hash(cluster: &EtcdCluster) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     (SpecVersion::from_cluster(cluster), cluster.annotations()).hash(&mut hasher);
     Some(hasher.finish())

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 use super::{
     AgentPod, AgentState, ArchiverView, LatestBackups, LiveObjects, Observed, Packed, PodView,
     agent_pod_view,
-    retained_claims::{belongs_to_other_cluster, claim_prefix_of},
+    retained_claims::{belongs_to_other_cluster, claim_prefix_for_uid},
     seeds::seed_views,
     unowned, views,
 };
@@ -225,7 +225,7 @@ impl Stores {
                 templates.first()?.metadata.name.clone()
             }
             None => {
-                let of = |uid| claim_prefix_of(&self.claims, identity, uid);
+                let of = |uid| claim_prefix_for_uid(&self.claims, identity, uid);
                 of(&identity.uid).or_else(|| of(given?.trim()))
             }
         }

@@ -127,7 +127,7 @@ impl ExternalMembers {
 
 /// Whether `status.guest` may have been pruned while external members had the majority. An older CRD prunes that field
 /// together with the members' `endpoints`, which a majority of voters never lacks otherwise.
-pub(super) fn is_guest_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
+pub(super) fn is_guest_field_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
@@ -362,7 +362,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            is_guest_pruned(&identity, &observed)
+            is_guest_field_pruned(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

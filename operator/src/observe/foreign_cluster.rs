@@ -22,7 +22,7 @@ pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut
 
 /// Discards reports with a foreign cluster ID from pods whose etcd container has exited. Works even if the foreign etcd
 /// has no leader.
-pub(super) fn discard_for_exited_pods(observed: &mut Observed) {
+pub(super) fn discard_exited_pod_reports(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.
     let current = match observed.membership {
@@ -135,7 +135,7 @@ mod tests {
                 ..Observed::default()
             };
             observed.status.cluster_id = Some("c".into());
-            discard_for_exited_pods(&mut observed);
+            discard_exited_pod_reports(&mut observed);
             assert!(
                 observed.report_by_ordinal(0).is_some() && observed.report_by_ordinal(1).is_none()
             );

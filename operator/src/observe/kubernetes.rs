@@ -68,7 +68,7 @@ impl KubernetesObserver<'_> {
         observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backed_up = self.stores.is_backup_running(identity);
         (observed.restore, observed.restore_request) =
-            self.restore_observer().observe_with_request(observed, now).await;
+            self.restore_resolver().observe_requested_restore(observed, now).await;
         if observed.restore.is_none() {
             let name = restore_pod_name(identity);
             observed.unwanted_restore = self.stores.agent_pod(&name, identity);
@@ -101,7 +101,7 @@ impl KubernetesObserver<'_> {
         Ok(is_admitted)
     }
 
-    fn restore_observer(&self) -> RestoreResolver<'_> {
+    fn restore_resolver(&self) -> RestoreResolver<'_> {
         RestoreResolver {
             kube: &self.backend.kube,
             stores: self.stores,

@@ -31,7 +31,7 @@ pub async fn observe(
     if observed.status.cluster_id.is_none() {
         seeds::probe_data_dirs(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::is_guest_pruned(identity, &observed);
+    observed.status.guest |= external_members::is_guest_field_pruned(identity, &observed);
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
         external_members::fetch_statuses(
@@ -59,7 +59,7 @@ pub async fn observe(
     while foreign_cluster::discard_foreign_reports(identity, &mut observed) {
         observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
     }
-    foreign_cluster::discard_for_exited_pods(&mut observed);
+    foreign_cluster::discard_exited_pod_reports(&mut observed);
     observed.corruption = check_corruption(&observed, dial, connections).await;
     let unreached =
         external_members::unreachable_from_leader(identity, &observed, dial, connections).await;

@@ -37,7 +37,7 @@ pub(super) fn claims_by_cluster_name<'a>(
 
 /// Returns the PVC name prefix of the cluster with this UID. The prefix contains another UID if that cluster adopted
 /// its volumes.
-pub(super) fn claim_prefix_of(
+pub(super) fn claim_prefix_for_uid(
     claims: &Store<Packed<PersistentVolumeClaim>>,
     identity: &ClusterIdentity,
     uid: &str,

@@ -68,12 +68,12 @@ pub async fn lookup_volume_topology(kube: &Client, volume: &str) -> VolumeReacha
     let nodes: Api<Node> = Api::all(kube.clone());
     // List only metadata: a Node lists all of its images, so a few thousand would exceed the operator's memory limit.
     match nodes.list_metadata(&ListParams::default()).await {
-        Ok(nodes) => topology_for_nodes(&terms, &nodes.items),
+        Ok(nodes) => volume_reachability(&terms, &nodes.items),
         Err(_) => VolumeReachability::Unknown,
     }
 }
 
-fn topology_for_nodes(
+fn volume_reachability(
     terms: &[NodeSelectorTerm],
     nodes: &[PartialObjectMeta<Node>],
 ) -> VolumeReachability {
@@ -153,7 +153,7 @@ mod tests {
             ("topology.kubernetes.io/zone", "3", VolumeReachability::There),
             ("topology.ebs.csi.aws.com/zone", "3", VolumeReachability::There),
         ] {
-            let found = topology_for_nodes(&affinity_terms(key, value), &nodes);
+            let found = volume_reachability(&affinity_terms(key, value), &nodes);
             assert_eq!(found, home, "{key}={value}");
         }
     }
@@ -184,7 +184,7 @@ mod tests {
     fn one_matching_term_is_enough() {
         let mut terms = affinity_terms("kubernetes.io/hostname", "c");
         terms.extend(affinity_terms("kubernetes.io/hostname", "b"));
-        assert_eq!(topology_for_nodes(&terms, &[node("b", "2")]), VolumeReachability::There);
-        assert_eq!(topology_for_nodes(&terms, &[node("a", "1")]), VolumeReachability::Gone);
+        assert_eq!(volume_reachability(&terms, &[node("b", "2")]), VolumeReachability::There);
+        assert_eq!(volume_reachability(&terms, &[node("a", "1")]), VolumeReachability::Gone);
     }
 }

@@ -66,7 +66,7 @@ const NON_ROOT_UID: u32 = 65532;
 /// changes without restarts.
 #[must_use]
 pub fn template_hash(desired: &Desired) -> String {
-    HASHED.with_borrow_mut(|hashed| {
+    HASH_CACHE.with_borrow_mut(|hashed| {
         if let Some((_, hash)) = hashed.iter().find(|(known, _)| known == desired) {
             return hash.clone();
         }
@@ -80,7 +80,7 @@ pub fn template_hash(desired: &Desired) -> String {
 thread_local! {
     /// A cache of recent template hashes and their inputs. Every reconcile round needs one, and rendering the pod each
     /// time costs an eighth of the operator's work.
-    static HASHED: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
+    static HASH_CACHE: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
 const MAX_CACHED_HASHES: usize = 4;
@@ -326,12 +326,12 @@ const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 /// Returns the liveness probe's `failureThreshold`. A member does not respond while it is defragmented, so this allows
 /// twice the time that a full database takes.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
-    const MIN_FAILURES: i64 = 6;
+    const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
-        Defaults::Etcd => MIN_FAILURES,
+        Defaults::Etcd => MIN_FAILURE_THRESHOLD,
         Defaults::Lasting | Defaults::Bounded | Defaults::Joined => {
             let seconds = 2 * desired.options.quota_bytes() / DEFRAG_BYTES_PER_SECOND;
-            (seconds / LIVENESS_PERIOD_SECONDS).max(MIN_FAILURES)
+            (seconds / LIVENESS_PERIOD_SECONDS).max(MIN_FAILURE_THRESHOLD)
         }
     }
 }

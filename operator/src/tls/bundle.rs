@@ -29,12 +29,12 @@ pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let entries: Option<Vec<_>> = text.split(PEM_BEGIN).skip(1).map(read_block).collect();
+    let entries: Option<Vec<_>> = text.split(PEM_BEGIN).skip(1).map(parse_pem_block).collect();
     entries.filter(|entries| !entries.is_empty()).ok_or(InvalidBundle)
 }
 
 /// Parses one PEM block. `rest` is the text after its `BEGIN` line.
-fn read_block(rest: &str) -> Option<BundleEntry> {
+fn parse_pem_block(rest: &str) -> Option<BundleEntry> {
     let (content, _) = rest.split_once(PEM_END)?;
     let original = format!("{PEM_BEGIN}{content}{PEM_END}\n");
     if let Ok(der) = CertificateDer::from_pem_slice(original.as_bytes()) {

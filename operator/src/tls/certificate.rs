@@ -76,7 +76,7 @@ impl ExternalCertificate {
         let Some((leaf, intermediates)) = chain.split_first() else {
             return Err(TlsError::NotACertificate("tls.crt"));
         };
-        let name = first_matching_name(&self.server.certificate, names)?;
+        let name = first_name_in_sans(&self.server.certificate, names)?;
         let now = Duration::from_secs(u64::try_from(now.as_second()).unwrap_or_default());
         let now = UnixTime::since_unix_epoch(now);
         let verified = verifier.verify_server_cert(leaf, intermediates, &name, &[], now);
@@ -138,7 +138,7 @@ fn describe_verification_error(
 }
 
 /// Returns the first of `names` that the certificate's SANs cover.
-pub(super) fn first_matching_name(
+pub(super) fn first_name_in_sans(
     certificate: &str,
     names: &[String],
 ) -> Result<ServerName<'static>, TlsError> {

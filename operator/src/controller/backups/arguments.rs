@@ -23,8 +23,8 @@ pub(super) fn optional_backup_args(
     [
         retention_args(backup, effective),
         cluster_since_args(cluster),
-        only_found_args(attempt),
-        history_args(cluster),
+        lookup_only_args(attempt),
+        recovery_history_args(cluster),
         encoding_args(cluster),
     ]
     .concat()
@@ -47,14 +47,14 @@ fn cluster_since_args(cluster: &EtcdCluster) -> Vec<String> {
 }
 
 /// Returns `--only-found` if the backup predates the cluster, so that the agent looks it up and takes no new one.
-fn only_found_args(attempt: &BackupAttempt) -> Vec<String> {
+fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }
 
 /// Returns `--recoveries`, which identifies the history within which revisions order backups, and the log retention in
 /// `--log-hours`.
-fn history_args(cluster: &EtcdCluster) -> Vec<String> {
+fn recovery_history_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args =
         vec!["--recoveries".to_owned(), super::recovery_guard::recovery_count(cluster).to_string()];

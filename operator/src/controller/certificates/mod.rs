@@ -59,7 +59,7 @@ pub(super) async fn reconcile_certificates(
     desired: &Desired,
     peers: Option<PeerConnections>,
 ) -> Result<Certificates, ReconcileFailed> {
-    let mut certificates = cached_or_reconciled(cluster, context, desired, peers).await?;
+    let mut certificates = reconcile_unless_cached(cluster, context, desired, peers).await?;
     if let Some(state) = &mut certificates.state {
         let kept = desired.tls.as_ref().and_then(|tls| tls.kept.clone());
         state.trouble = state.trouble.take().or(kept);
@@ -67,7 +67,7 @@ pub(super) async fn reconcile_certificates(
     Ok(certificates)
 }
 
-async fn cached_or_reconciled(
+async fn reconcile_unless_cached(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
     desired: &Desired,
@@ -268,7 +268,7 @@ impl CertificateReconciler<'_> {
         };
         let mut certificates = self.build_certificates(&next, problem, useless)?;
         if let Some(state) = &mut certificates.state {
-            state.note = self.advisory_note(tls, own.as_ref(), policy, &signers);
+            state.note = self.certificate_advice(tls, own.as_ref(), policy, &signers);
         }
         if before.as_ref() != Some(&next) {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
@@ -320,7 +320,7 @@ impl CertificateReconciler<'_> {
     }
 
     /// Returns advice for the user about certificates that are valid but may need attention.
-    fn advisory_note(
+    fn certificate_advice(
         &self,
         tls: &DesiredTls,
         own: Option<&ExternalCertificate>,

@@ -96,7 +96,7 @@ impl LatestBackups {
     ///
     /// The reported time comes from the node's clock. If that is ahead, a backup made for the request would seem to
     /// predate it, and the operator would create the backup again under the same name once it is pruned.
-    pub(super) fn date_request(
+    pub(super) fn clamp_request_time(
         &self,
         identity: &ClusterIdentity,
         reported: Option<Timestamp>,
@@ -437,7 +437,10 @@ mod tests {
             (None, 210, None),
             (Some(340), 220, Some(220)),
         ] {
-            assert_eq!(known.date_request(&identity, reported.map(at), at(now)), expected.map(at));
+            assert_eq!(
+                known.clamp_request_time(&identity, reported.map(at), at(now)),
+                expected.map(at)
+            );
         }
     }
 }

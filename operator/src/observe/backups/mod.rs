@@ -53,7 +53,8 @@ impl BackupsView {
         let (identity, tracker) = (&desired.identity, &stores.latest_backups);
         let mut archiver = stores.archiver_pod(identity).filter(|_| is_enabled);
         if let Some(archiver) = &mut archiver {
-            archiver.wants_backup = tracker.date_request(identity, archiver.wants_backup, now);
+            archiver.wants_backup =
+                tracker.clamp_request_time(identity, archiver.wants_backup, now);
         }
         let stalled_since = tracker.track_stall(identity, is_enabled, archiver.as_ref());
         let log = ContinuousBackupView::new(archiver, stalled_since, status);

@@ -251,12 +251,12 @@ pub struct RestoreResolver<'a> {
 impl RestoreResolver<'_> {
     /// Returns the requested restore, if any.
     pub async fn observe(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
-        self.observe_with_request(observed, now).await.0
+        self.observe_requested_restore(observed, now).await.0
     }
 
     /// Returns the requested restore and the annotation that requests it. A rejected request has no view and causes no
     /// API call.
-    pub(crate) async fn observe_with_request(
+    pub(crate) async fn observe_requested_restore(
         &self,
         observed: &Observed,
         now: Timestamp,
@@ -483,7 +483,7 @@ impl RestoreResolver<'_> {
         let is_unknown = status.attempts == 0 && status.store.is_none();
         if is_unknown
             && !self.cluster.is_bootstrapped()
-            && let Some(found) = self.resolve_without_status(name, spec).await?
+            && let Some(found) = self.resolve_statusless_backup(name, spec).await?
         {
             return Ok(found);
         }
@@ -542,7 +542,7 @@ impl RestoreResolver<'_> {
 
     /// Resolves an EtcdBackup whose status was dropped by a tool that copies namespaces. If its cluster is not running,
     /// it cannot be a pending backup, so it is looked up in the store by name.
-    async fn resolve_without_status(
+    async fn resolve_statusless_backup(
         &self,
         name: &str,
         spec: EtcdBackupSpec,

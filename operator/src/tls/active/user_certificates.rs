@@ -19,7 +19,7 @@ impl ActiveCertificates {
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.issue_or_renew(&CertificateSubject::Client(name), existing, signers, now)
+        self.issue_or_renew_leaf(&CertificateSubject::Client(name), existing, signers, now)
     }
 
     /// Like [`Self::user_certificate`], but without a common name, for clients that log in with a password.
@@ -29,10 +29,10 @@ impl ActiveCertificates {
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.issue_or_renew(&CertificateSubject::Nameless, existing, signers, now)
+        self.issue_or_renew_leaf(&CertificateSubject::Nameless, existing, signers, now)
     }
 
-    fn issue_or_renew(
+    fn issue_or_renew_leaf(
         &self,
         subject: &CertificateSubject<'_>,
         existing: Option<CertKeyPair>,
