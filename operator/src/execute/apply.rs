@@ -155,7 +155,7 @@ impl Executor<'_> {
             if data == Some(files) {
                 as_is &= self.apply_if_drifted(live, &config, basis).await?;
             } else {
-                self.apply_if_current(live, &config, basis).await?;
+                self.apply_unless_stale(live, &config, basis).await?;
                 as_is = false;
             }
         }
@@ -184,7 +184,7 @@ impl Executor<'_> {
             service["metadata"]["annotations"][services::CUSTOMIZATION_HASH_ANNOTATION].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {
             // Drift detection does not see settings that the user removed from the spec, so force an apply.
-            self.apply_if_current(Some(live), service, basis).await?;
+            self.apply_unless_stale(Some(live), service, basis).await?;
             return Ok(false);
         }
         let is_in_sync = self.apply_if_drifted(live, service, basis).await?;
@@ -476,7 +476,7 @@ impl Executor<'_> {
         if live.is_some_and(is_in_sync) {
             return Ok(true);
         }
-        self.apply_if_current(live, rendered, basis).await?;
+        self.apply_unless_stale(live, rendered, basis).await?;
         Ok(false)
     }
 
@@ -484,7 +484,7 @@ impl Executor<'_> {
         Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
     }
 
-    async fn apply_if_current<K: Namespaced>(
+    async fn apply_unless_stale<K: Namespaced>(
         &self,
         live: Option<&K>,
         rendered: &Value,

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Not 0: kubelet 1.34 without `cgroupsPerQOS` can panic when a pod that has just started is force-deleted.
-const GRACE_SECONDS: u32 = 1;
+const DELETION_GRACE_SECS: u32 = 1;
 
 impl Executor<'_> {
     pub(crate) async fn execute_seed_step(
@@ -101,7 +101,7 @@ impl Executor<'_> {
             return Ok(());
         }
         self.memory.record_applied(self.cluster, object, &request, None);
-        let grace = if how == SeedDeletion::Forced { 0 } else { GRACE_SECONDS };
+        let grace = if how == SeedDeletion::Forced { 0 } else { DELETION_GRACE_SECS };
         let mut done =
             delete_with_grace_period(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
         if done.is_ok() && how == SeedDeletion::ForMembers {

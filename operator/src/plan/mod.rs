@@ -35,7 +35,7 @@ pub use gate::{Gate, QuorumError};
 use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
 pub(crate) use membership::{
-    deleted_claim::member_on_deleted_claim, evacuate::deleted_claim_waiting, grow::LEARNER_TIMEOUT,
+    deleted_claim::member_on_deleted_claim, evacuate::wait_on_deleted_claim, grow::LEARNER_TIMEOUT,
 };
 use outcome::RuleOutcome;
 pub use pending_approvals::Approval;
@@ -229,7 +229,7 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::report_first_start(plan, desired, observed).with_rule(names::RECOVER);
+        return bootstrap::report_bootstrap(plan, desired, observed).with_rule(names::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)
@@ -290,7 +290,7 @@ fn plan_known_membership(
     let Some(cluster) = Cluster::from_membership(desired, observed, members) else {
         return plan_unexpected_peer_urls(desired, observed, members);
     };
-    if let Some(waiting) = recovery::recover::wait_until_recorded(&cluster) {
+    if let Some(waiting) = recovery::recover::wait_for_recovery_status(&cluster) {
         return Plan::wait(waiting);
     }
     let files = || {

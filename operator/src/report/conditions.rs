@@ -106,7 +106,7 @@ fn rejected_change_reason(
 
 /// Returns the condition reason and message while a member whose PVC was deleted waits for its replacement.
 fn deleted_claim_reason(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
-    let waiting = plan::deleted_claim_waiting(desired, observed)?;
+    let waiting = plan::wait_on_deleted_claim(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
 }
 
@@ -324,7 +324,7 @@ fn degraded_condition(
         return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE);
     }
     if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
-        return first_start_condition(observed, plan, now);
+        return bootstrap_condition(observed, plan, now);
     }
     let unhealthy = gate.unhealthy_voters().count();
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
@@ -336,7 +336,7 @@ fn degraded_condition(
     if let Some(waiting) = fault {
         return condition_from_waiting(DEGRADED, true, waiting);
     }
-    if let Some(waiting) = plan::deleted_claim_waiting(desired, observed) {
+    if let Some(waiting) = plan::wait_on_deleted_claim(desired, observed) {
         return condition_from_waiting(DEGRADED, true, &waiting);
     }
     if unhealthy > 0 {
@@ -373,7 +373,7 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
 
 /// Computes `Degraded` during the first start. Members get `MEMBER_START_TIMEOUT`, unless one has already exited with a
 /// known error.
-fn first_start_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
+fn bootstrap_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
     let has_known_error = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
         exit.is_some_and(|exit| ExitCause::of(&exit.message).is_some())

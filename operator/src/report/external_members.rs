@@ -21,7 +21,7 @@ pub(super) fn cluster_being_joined<'a>(
 }
 
 /// Returns initial statuses for the members of the cluster being joined, before the operator has observed them.
-pub(super) fn host_member_statuses(
+pub(super) fn join_target_statuses(
     desired: &Desired,
     host: &JoinTargetCluster,
 ) -> Vec<MemberStatus> {
@@ -37,7 +37,7 @@ pub(super) fn host_member_statuses(
 }
 
 /// Returns the highest etcd version in the cluster being joined. Edits of `spec.version` are validated against it.
-pub(super) fn host_version(host: &JoinTargetCluster) -> Option<String> {
+pub(super) fn join_target_version(host: &JoinTargetCluster) -> Option<String> {
     let versions = host.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
     versions.flatten().max().map(|it| it.to_string())
 }

@@ -78,7 +78,8 @@ pub fn compute_status(
         observed_generation: desired.generation,
         restore: restore::restore_status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
-        version: latest_version(observed).or_else(|| external_members::host_version(joined?)),
+        version: latest_version(observed)
+            .or_else(|| external_members::join_target_version(joined?)),
         volume_size: largest_volume_size(observed),
         retention_policy: effective_retention_policy(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),
@@ -86,7 +87,7 @@ pub fn compute_status(
         tls: connections::tls_status(desired, observed),
         selector: Some(pod_selector(&desired.identity)),
         members: match (joined, seeded) {
-            (Some(host), _) => external_members::host_member_statuses(desired, host),
+            (Some(host), _) => external_members::join_target_statuses(desired, host),
             (None, Some((cluster, volumes))) => {
                 members::seeded_member_statuses(&desired.identity, cluster, volumes)
             }

@@ -141,7 +141,9 @@ impl Executor<'_> {
             }
             Task::RefreshConfig { pod, uid } => self.refresh_config(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
-                return Ok(Some(TaskResult::Compared(self.compare_drill(observed, backup).await)));
+                return Ok(Some(TaskResult::Compared(
+                    self.verify_drill_data(observed, backup).await,
+                )));
             }
         }
         Ok(None)

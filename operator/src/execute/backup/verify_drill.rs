@@ -32,7 +32,7 @@ const COMPACTED_MESSAGE: &str = "etcd serves the restored backup, but its keys c
 impl Executor<'_> {
     /// Compares the drill cluster with its backup and returns the drill status. Returns `None` after a transient
     /// failure; the next reconcile retries.
-    pub(in crate::execute) async fn compare_drill(
+    pub(in crate::execute) async fn verify_drill_data(
         &self,
         observed: &Observed,
         backup: &str,

@@ -66,7 +66,7 @@ pub(in crate::plan) fn archiver_task(
         // finds the backup by itself.
         Some(it) if has_requested_backup(backups, it) && it.ip.is_none() => end(it),
         Some(it) => {
-            let lost = || lost_request_time(observed, backups, it, now);
+            let lost = || lost_backup_request_time(observed, backups, it, now);
             request_full_backup(desired, backups, it, it.wants_backup.or_else(lost)?, now)
         }
     }
@@ -80,7 +80,7 @@ fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool 
 
 /// Returns when a running agent became unready, if it seems to wait for a backup whose request was lost with the
 /// previous pod.
-fn lost_request_time(
+fn lost_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
     archiver: &ArchiverView,
@@ -112,7 +112,7 @@ fn request_full_backup(
     let is_held = |latest: &LatestBackup| {
         latest.begun.is_some()
             || has_requested_backup(backups, archiver)
-                && may_latest_backup_suffice(backups, latest, requested, now)
+                && may_resume_from_latest(backups, latest, requested, now)
             || is_backing_off(backups, latest, now)
     };
     if backups.latest.as_ref().is_some_and(is_held) {
@@ -125,7 +125,7 @@ fn request_full_backup(
 
 /// Whether the running agent may still continue from the latest backup. One that was created before the request may be too old,
 /// which shows when the agent does not become ready.
-fn may_latest_backup_suffice(
+fn may_resume_from_latest(
     backups: &BackupsView,
     latest: &LatestBackup,
     requested: Timestamp,

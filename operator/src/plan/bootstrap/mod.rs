@@ -69,17 +69,17 @@ pub(super) fn needs_seeds(plan: &Plan, observed: &Observed) -> bool {
 }
 
 /// Reports a cluster whose members have never answered as starting, not as having lost its quorum, unless data is lost.
-pub(super) fn report_first_start(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+pub(super) fn report_bootstrap(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
     let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
     if !is_silent || !observed.status.is_awaiting_first_members() {
         return plan;
     }
     let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
-    Plan { waiting: Some(first_members_waiting(desired, observed, wanted)), ..plan }
+    Plan { waiting: Some(wait_for_initial_members(desired, observed, wanted)), ..plan }
         .with_rule(names::BEGIN)
 }
 
-fn first_members_waiting(desired: &Desired, observed: &Observed, wanted: u32) -> Waiting {
+fn wait_for_initial_members(desired: &Desired, observed: &Observed, wanted: u32) -> Waiting {
     let answering = observed.reports.values().filter(|report| report.is_ok()).count();
     Waiting::FirstMembers { answering, wanted, trouble: first_pod_problem(desired, observed) }
 }
@@ -92,7 +92,7 @@ fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) ->
         config: Some(member_config::bootstrap_files(desired, &ids)),
         replicas: Some(first),
         protected_voters: first,
-        ..Plan::wait(first_members_waiting(desired, observed, first))
+        ..Plan::wait(wait_for_initial_members(desired, observed, first))
     }
 }
 

@@ -86,14 +86,14 @@ pub(in crate::plan) fn detect_data_loss(
         let since = since.or(pod.and_then(|it| it.created));
         since.is_some_and(|since| now.duration_since(since) >= at_least)
     };
-    let held = observed.pods.get(&ordinal).is_some_and(holds_its_volume);
+    let held = observed.pods.get(&ordinal).is_some_and(blocks_pvc_deletion);
     if claim.is_some_and(|claim| claim.terminating) && !held {
         return Some(DataLoss::VolumeGoing);
     }
     let known = before.and_then(|member| member.volume.as_ref());
     // The record can be wrong: it may come from a stale PVC cache.
     let has_data =
-        claim.zip(observed.pods.get(&ordinal)).is_some_and(|(it, pod)| started_from(pod, it));
+        claim.zip(observed.pods.get(&ordinal)).is_some_and(|(it, pod)| started_from_pvc(pod, it));
     if !has_data && known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
         return Some(DataLoss::VolumeReplaced);
     }
@@ -126,7 +126,7 @@ fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
 }
 
 /// Whether etcd in this pod has started from the data on this PVC. A member that has run before exits on an empty volume.
-pub(in crate::plan) fn started_from(pod: &PodView, claim: &ClaimView) -> bool {
+pub(in crate::plan) fn started_from_pvc(pod: &PodView, claim: &ClaimView) -> bool {
     // A pending pod can be older than its PVC.
     let since = pod.started.max(pod.created);
     let is_mounted = claim.created.zip(since).is_some_and(|(claim, since)| claim <= since);
@@ -135,7 +135,7 @@ pub(in crate::plan) fn started_from(pod: &PodView, claim: &ClaimView) -> bool {
 
 /// Whether the pod keeps a deleted PVC alive. Kubernetes removes a PVC only after the last scheduled pod that uses it,
 /// so until then the data is available.
-fn holds_its_volume(pod: &PodView) -> bool {
+fn blocks_pvc_deletion(pod: &PodView) -> bool {
     !pod.terminating && (pod.running || pod.node.is_some() || pod.last_exit.is_some())
 }
 

@@ -1,6 +1,6 @@
 //! Detects members that still run on a deleted PVC, whose data lasts only as long as their pod.
 
-use super::data_loss::started_from;
+use super::data_loss::started_from_pvc;
 use crate::{
     api::MemberStatus,
     observe::{Observed, PodView},
@@ -48,7 +48,8 @@ pub(super) fn is_claim_deleted(
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_active);
     let serves = runs && observed.report_by_ordinal(ordinal).is_some();
-    let is_in_use = |claim| observed.pods.get(&ordinal).is_some_and(|pod| started_from(pod, claim));
+    let is_in_use =
+        |claim| observed.pods.get(&ordinal).is_some_and(|pod| started_from_pvc(pod, claim));
     match (observed.claims.get(&ordinal), known) {
         (Some(claim), _) if claim.terminating && is_in_use(claim) => true,
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,

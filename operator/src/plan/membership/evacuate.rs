@@ -144,7 +144,7 @@ pub(in crate::plan) fn guard_deleted_claim(
 }
 
 /// Returns the reason for waiting to report while a member runs on a deleted PVC.
-pub(crate) fn deleted_claim_waiting(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+pub(crate) fn wait_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable =
         || Some(Waiting::VolumeGoing { member: member_on_deleted_claim(desired, observed)? });
     manual_repair_advice(desired, observed).or_else(replaceable)

@@ -74,7 +74,7 @@ pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcom
 
 /// Returns the reason for waiting if scaling to 0 would leave the data with fewer external voters than there are
 /// managed ones.
-pub(in crate::plan) fn wait_if_too_few(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
     is_too_few.then_some(Waiting::OthersTooFew { others, ours })

@@ -26,8 +26,8 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
     if cluster.voter_count() <= desired.size || evacuate::is_evacuating(cluster) {
         return RuleOutcome::Settled;
     }
-    if let Some(waiting) =
-        fence::wait_while_fenced(cluster).or_else(|| external_members::wait_if_too_few(cluster))
+    if let Some(waiting) = fence::wait_while_fenced(cluster)
+        .or_else(|| external_members::wait_if_too_few_voters(cluster))
     {
         return RuleOutcome::Wait(waiting);
     }

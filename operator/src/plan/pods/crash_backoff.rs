@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
-const MIN_RUN_PERIOD: SignedDuration = SignedDuration::from_secs(10);
+const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
 /// A container that is still down this long after its exit is in back-off.
 const MAX_RESTART_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// A scheduled pod without an IP address at this age may be in the kubelet's volume back-off. Creation times have
@@ -80,6 +80,6 @@ fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
         }
     };
     let killed = KILLED_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
-    let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_RUN_PERIOD);
+    let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_CONTAINER_UPTIME);
     waits && killed && ran_well && !pod.terminating
 }

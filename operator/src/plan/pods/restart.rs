@@ -39,7 +39,7 @@ pub(super) fn restart_when_template_synced(
     let set = template::synced_stateful_set(observed);
     let seen = set.is_some_and(|set| set.template.as_ref() == Some(&desired.template_hash));
     match observed.pods.get(&ordinal) {
-        Some(pod) if seen || template::is_restart_only(observed, pod) => {
+        Some(pod) if seen || template::is_manual_restart(observed, pod) => {
             let why =
                 if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
             RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })

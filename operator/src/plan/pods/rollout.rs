@@ -59,7 +59,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
             template::is_outdated(desired, pod)
                 && !is_on_deleted_empty_claim(desired, observed, **ordinal)
                 && useless(**ordinal, member, pod)
-                && restart_helps(desired, observed, pod, now)
+                && would_restart_help(desired, observed, pod, now)
         })
     });
     match found {
@@ -77,7 +77,12 @@ fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u3
 
 /// Whether recreating the pod would change anything. While the live template is kept, that is only so if the pod has
 /// another template or configuration, or the user requested a restart.
-fn restart_helps(desired: &Desired, observed: &Observed, pod: &PodView, now: Timestamp) -> bool {
+fn would_restart_help(
+    desired: &Desired,
+    observed: &Observed,
+    pod: &PodView,
+    now: Timestamp,
+) -> bool {
     pod.misconfigured
         || pod.restart_asked
         || template::predates_template(observed, pod)
@@ -117,7 +122,7 @@ pub(in crate::plan) fn restart_broken_without_quorum(
             && !is_on_deleted_empty_claim(desired, observed, **ordinal)
             && !is_running_but_unreported(observed, **ordinal, pod)
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
-            && restart_helps(desired, observed, pod, now)
+            && would_restart_help(desired, observed, pod, now)
     })?;
     restart_with_effective_template(desired, observed, *ordinal, now).into_action()
 }
@@ -160,7 +165,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     }
     // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
     let pod = cluster.observed.pods.get(&ordinal);
-    let keeps_version = pod.is_some_and(|pod| template::is_restart_only(cluster.observed, pod));
+    let keeps_version = pod.is_some_and(|pod| template::is_manual_restart(cluster.observed, pod));
     let unready = || {
         let unsaved =
             upgrade_backup_blocker(cluster.observed).or_else(|| version_record_blocker(cluster));

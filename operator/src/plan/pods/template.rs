@@ -22,7 +22,7 @@ pub(super) fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetVie
 }
 
 /// Whether the user requested a restart of the pod and it would be recreated from the same template.
-pub(super) fn is_restart_only(observed: &Observed, pod: &PodView) -> bool {
+pub(super) fn is_manual_restart(observed: &Observed, pod: &PodView) -> bool {
     let set = synced_stateful_set(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
 }

@@ -269,7 +269,7 @@ fn advice_with_survivor(
         volumes: revision.into_iter().collect(),
         ..copies_in_store(observed)
     });
-    let start = format!("{}if they cannot be brought back", warnings(desired, observed));
+    let start = format!("{}if they cannot be brought back", recovery_warnings(desired, observed));
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
         (revision, restorable.highest_revision(), restore_latest_request(observed, now))
     {
@@ -336,11 +336,11 @@ fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approva
 /// Returns a `restore` annotation limited to this outage, so that applying it late does not roll back a cluster that
 /// serves again.
 fn restore_request_for(target: &str, observed: &Observed, now: Timestamp) -> Approval {
-    restore_request_at(target, observed, outage_start(observed).unwrap_or(now))
+    outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 
 /// Returns a `restore` annotation limited to the outage that had begun by the time `outage`.
-pub(in crate::plan) fn restore_request_at(
+pub(in crate::plan) fn outage_restore_request(
     target: &str,
     observed: &Observed,
     outage: Timestamp,
@@ -351,7 +351,7 @@ pub(in crate::plan) fn restore_request_at(
     Approval { annotation: RESTORE_ANNOTATION, value }
 }
 
-fn warnings(desired: &Desired, observed: &Observed) -> String {
+fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch
         .map(|given| format!("the annotation value {given:?} does not match this quorum loss; "));

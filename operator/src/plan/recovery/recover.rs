@@ -30,7 +30,7 @@ use crate::{
         bootstrap::CONFIG_REFRESH_PERIOD,
         first_pod_problem,
         membership::{
-            data_loss::started_from, deleted_claim::loses_data_with_pod, external_members,
+            data_loss::started_from_pvc, deleted_claim::loses_data_with_pod, external_members,
         },
         outcome::RuleOutcome,
         pods::{fence, restart::restart_pod_action, template},
@@ -200,7 +200,7 @@ fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
 }
 
 /// Stage 3, first half: waits until the status counts the recovery, so that the approval cannot be used twice.
-pub(in crate::plan) fn wait_until_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = force_started_member(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     (!counted).then(|| Waiting::Recovering {
@@ -277,7 +277,7 @@ pub(in crate::plan) fn retain_other_volumes(
         let name = desired.identity.member(ordinal);
         let mut members = observed.status.members.iter();
         members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
-            || observed.pods.get(&ordinal).is_some_and(|pod| started_from(pod, claim))
+            || observed.pods.get(&ordinal).is_some_and(|pod| started_from_pvc(pod, claim))
     };
     let claims = observed.claims.iter().filter(|(it, _)| **it != survivor);
     // An unbound PVC holds no data.

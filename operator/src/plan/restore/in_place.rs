@@ -62,7 +62,7 @@ pub(in crate::plan) fn plan(
     let runs = observed.replicas() > 0;
     if let Some(view) = &observed.restore
         && observed.is_restore_source_unknown()
-        && (!runs || is_between_clusters(desired, observed))
+        && (!runs || awaits_restored_member(desired, observed))
     {
         // Members that were stopped for the restore must not restart because of a transient API error.
         return Some(restore::restoring_plan(None, view.source.clone().err(), false));
@@ -100,14 +100,14 @@ pub(in crate::plan) fn plan(
 }
 
 /// Whether the configuration names the restored member, and that member does not serve.
-fn is_between_clusters(desired: &Desired, observed: &Observed) -> bool {
+fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
     lost_data::configured_restore_ids(desired, observed).is_some()
         && !observed.membership.is_quorum_confirmed()
 }
 
 /// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
-    let is_retry = is_between_clusters(desired, observed);
+    let is_retry = awaits_restored_member(desired, observed);
     let config = Some(recover::config_from_status(desired, observed))
         .filter(|it| is_retry && !it.is_empty());
     Plan { config, replicas: Some(0), ..restore::restoring_plan(None, None, false) }

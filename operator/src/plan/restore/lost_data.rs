@@ -12,7 +12,7 @@ use crate::{
     plan::{
         Plan,
         membership::data_loss,
-        recovery::advice::{SAVE_DATA_FIRST_HINT, restore_request_at},
+        recovery::advice::{SAVE_DATA_FIRST_HINT, outage_restore_request},
         restore,
     },
     resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},
@@ -37,7 +37,7 @@ pub(in crate::plan) fn wait_for_new_request(
         return None;
     }
     let request = request_timestamp(observed, pod)
-        .map(|time| restore_request_at(&source.backup, observed, time));
+        .map(|time| outage_restore_request(&source.backup, observed, time));
     let advice = request
         .iter()
         .map(|it| format!("; to restore again: {}", it.kubectl_command(&desired.identity)));
