@@ -44,7 +44,7 @@ mod tests {
         let evidence = UnownedObjectsUntouched
             .judge(&observation_with_call(touched, DataPlacement::default()));
         let evidence = evidence.expect("a violation");
-        assert!(evidence.contains("on ConfigMap demo-config"), "{evidence}");
+        assert!(evidence.contains("modified ConfigMap demo-config"), "{evidence}");
     }
 
     #[test]
