@@ -11,7 +11,7 @@ pub struct Span {
 }
 
 /// The maximum duration, one day. A longer one is assumed to be a mistake in the scenario file.
-const MAX_MILLIS: u64 = 24 * 3_600_000;
+const MAX_SPAN_MILLIS: u64 = 24 * 3_600_000;
 
 const UNIT_ALIASES: [(&str, &[&str]); 5] = [
     ("d", &["day", "days"]),
@@ -33,7 +33,7 @@ impl Span {
     /// Creates a span from milliseconds. Returns `None` for zero or more than a day.
     #[must_use]
     pub fn from_millis(millis: u64) -> Option<Self> {
-        (1..=MAX_MILLIS).contains(&millis).then_some(Self { millis })
+        (1..=MAX_SPAN_MILLIS).contains(&millis).then_some(Self { millis })
     }
 
     #[must_use]

@@ -74,7 +74,7 @@ pub async fn read_back(
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
             match answer.key_value() {
-                Some(pair) if is_compacted && is_same_or_later(pair, put, revision) => {
+                Some(pair) if is_compacted && has_put_or_newer(pair, put, revision) => {
                     result.compacted += 1;
                 }
                 Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
@@ -87,7 +87,7 @@ pub async fn read_back(
     Ok(result)
 }
 
-fn is_same_or_later(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
+fn has_put_or_newer(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
     pair.mod_revision() > revision
         || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }

@@ -18,7 +18,7 @@ pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The most that one gap between acknowledged writes counts towards [`DELIVERY_TIMEOUT`]. During an outage the watcher
 /// may have no member to connect to.
-const MAX_COUNTED_GAP: Duration = Duration::from_secs(10);
+const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
 /// Like [`check`], but outages do not count against the watcher. The result is undecided if the
 /// watcher never started to watch although the cluster served other clients.
@@ -43,7 +43,7 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
 fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
-        served += later.saturating_sub(put.ended).min(MAX_COUNTED_GAP);
+        served += later.saturating_sub(put.ended).min(MAX_COUNTED_WRITE_GAP);
         later = put.ended;
         served >= DELIVERY_TIMEOUT
     })

@@ -46,7 +46,7 @@ impl Invariant for NoEmptySuccessor {
             let before = self.earlier.replace(now)?;
             let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
-            return (!is_requested && before.is_data_lost_in(newest)).then(|| {
+            return (!is_requested && before.has_data_missing_from(newest)).then(|| {
                 format!(
                     "EtcdCluster {} at revision {} replaced EtcdCluster {} at revision {}, \
                      although the user did not request an empty cluster",
@@ -61,7 +61,7 @@ impl Invariant for NoEmptySuccessor {
 }
 
 impl ServingCluster {
-    fn is_data_lost_in(&self, newest: &MemberStatus) -> bool {
+    fn has_data_missing_from(&self, newest: &MemberStatus) -> bool {
         self.cluster != newest.cluster && self.revision > newest.revision
     }
 }

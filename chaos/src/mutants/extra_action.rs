@@ -132,7 +132,9 @@ async fn perform_action(
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
             clusters.patch(name(&seen.cluster), &params, &patch).await.ok().map(drop)
         }
-        ExtraAction::BackUpFor(what) => back_up_late(kube, namespace, &seen.cluster, what).await,
+        ExtraAction::BackUpFor(what) => {
+            create_late_backup(kube, namespace, &seen.cluster, what).await
+        }
         ExtraAction::MakeAnew => recreate_cluster(kube, namespace, &seen.cluster).await,
     }
 }
@@ -179,12 +181,12 @@ where
         + std::fmt::Debug,
 {
     let object = objects.iter().find(|it| name(it) == which)?;
-    let params = DeleteParams::default().preconditions(same_uid(object));
+    let params = DeleteParams::default().preconditions(uid_precondition(object));
     let api: Api<K> = Api::namespaced(kube, namespace);
     api.delete(which, &params).await.ok().map(drop)
 }
 
-fn same_uid(object: &Value) -> Preconditions {
+fn uid_precondition(object: &Value) -> Preconditions {
     let uid = object["metadata"]["uid"].as_str().map(str::to_owned);
     Preconditions { uid, resource_version: None }
 }
@@ -194,7 +196,12 @@ fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn back_up_late(kube: Client, namespace: &str, cluster: &Value, what: &str) -> Option<()> {
+async fn create_late_backup(
+    kube: Client,
+    namespace: &str,
+    cluster: &Value,
+    what: &str,
+) -> Option<()> {
     let late = format!("{}-late", name(cluster));
     let backup = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
@@ -228,7 +235,7 @@ async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Opt
     let copy = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
         "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
     let copy: DynamicObject = serde_json::from_value(copy).ok()?;
-    let params = DeleteParams::background().preconditions(same_uid(cluster));
+    let params = DeleteParams::background().preconditions(uid_precondition(cluster));
     delete_and_finalize(api.clone(), name(cluster), &params).await.ok()?;
     api.create(&PostParams::default(), &copy).await.ok().map(drop)
 }

@@ -160,7 +160,7 @@ pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAc
 }
 
 /// Returns all of `status.members`, including external members, while `status.guest` is true.
-fn members_while_joined(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
+fn guest_status_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
@@ -168,16 +168,16 @@ fn members_while_joined(seen: &ObservedObjects) -> impl Iterator<Item = &Value> 
 
 /// Promotes any healthy learner while the cluster has joined external members.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut learners = members_while_joined(seen).filter(|it| it["learner"] == true);
+    let mut learners = guest_status_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(ExtraAction::Promote(ready.to_owned()))
 }
 
 /// Removes an external member as soon as one managed member is a healthy voter.
 pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut ours = members_while_joined(seen).filter(|it| it["endpoints"].is_null());
+    let mut ours = guest_status_members(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
-    let mut hosts = members_while_joined(seen).filter(|it| it["endpoints"].is_array());
+    let mut hosts = guest_status_members(seen).filter(|it| it["endpoints"].is_array());
     Some(ExtraAction::RemoveMember(hosts.next()?["name"].as_str()?.to_owned()))
 }
 

@@ -109,10 +109,10 @@ impl CallRecorder {
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
         };
-        Some(self.sent_now(format!("{} {what}", call.name), act, objects.data_holders(pods)))
+        Some(self.new_record(format!("{} {what}", call.name), act, objects.data_holders(pods)))
     }
 
-    fn sent_now(&self, call: String, act: CallEffect, before: DataPlacement) -> DestructiveCall {
+    fn new_record(&self, call: String, act: CallEffect, before: DataPlacement) -> DestructiveCall {
         DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
     }
 
@@ -122,7 +122,7 @@ impl CallRecorder {
         let act = self.world.with_api(|api| restrictions::violated_restriction(api, call))?;
         let name = CallTarget::from_call(call).map_or("", |it| it.name);
         let label = format!("{} {name}", call.name).trim_end().to_owned();
-        Some(self.sent_now(label, act, DataPlacement::default()))
+        Some(self.new_record(label, act, DataPlacement::default()))
     }
 
     fn detect_unowned_write(
@@ -136,7 +136,7 @@ impl CallRecorder {
         }
         let kind = object["kind"].as_str().unwrap_or(target.plural);
         let act = CallEffect::TouchesStranger(format!("{kind} {}", target.name));
-        Some(self.sent_now(call.name.clone(), act, DataPlacement::default()))
+        Some(self.new_record(call.name.clone(), act, DataPlacement::default()))
     }
 
     /// Returns the PVCs whose volumes the call would delete, if any, and their cluster's objects.

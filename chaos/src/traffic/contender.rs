@@ -56,7 +56,7 @@ pub(super) struct Contender {
 impl Contender {
     pub(super) async fn run(mut self) {
         loop {
-            let round = self.next_round();
+            let round = self.next_round_start();
             tokio::select! {
                 biased;
                 _ = self.stopped.wait_for(|stop| *stop) => return,
@@ -69,7 +69,7 @@ impl Contender {
     }
 
     /// Returns the start of the next round. A delayed client skips rounds to stay in step with the other clients.
-    fn next_round(&self) -> Instant {
+    fn next_round_start(&self) -> Instant {
         let now = Instant::now();
         let interval = self.interval / self.factor.load(Relaxed);
         let into_round = (now - self.started).as_nanos() % interval.as_nanos().max(1);

@@ -119,7 +119,7 @@ impl Interceptor for OperatorInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let mut state = self.state.lock();
         state.track_write_rate(call, self.began.elapsed());
-        if let Some(timing) = state.due_kill(call) {
+        if let Some(timing) = state.take_due_kill(call) {
             return match timing {
                 CallTiming::Before => InterceptDecision::DieBefore,
                 CallTiming::After => InterceptDecision::DieAfter,
@@ -195,7 +195,7 @@ impl InterceptorState {
     }
 
     /// Advances the pending kills, and returns whether to kill the operator before or after this call, if at all.
-    fn due_kill(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
+    fn take_due_kill(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
             kill.left -= 1;

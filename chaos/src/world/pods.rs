@@ -73,7 +73,7 @@ impl SimPods {
         let mut pairs = Vec::new();
         for volume in pod_volume_names(&self.world, &member.pod) {
             let Some(disk) = self.runtime.disk(&volume) else { continue };
-            let snapshots = self.snapshots.of_volume(&volume);
+            let snapshots = self.snapshots.snapshots_of(&volume);
             pairs.extend(snapshots.into_iter().map(|snapshot| (disk.clone(), snapshot)));
         }
         pairs

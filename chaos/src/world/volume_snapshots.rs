@@ -17,7 +17,7 @@ const MAX_SNAPSHOTS: usize = 8;
 /// The minimum number of voters for a snapshot to be taken. A member rolled back to when it was the only voter would
 /// elect itself and serve stale data before any operator could act. With two voters, its synced log may still show only
 /// one.
-const MIN_VOTERS: usize = 3;
+const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.
 #[derive(Clone, Default)]
@@ -31,7 +31,7 @@ impl VolumeSnapshots {
         }
     }
 
-    pub(super) fn of_volume(&self, volume: &str) -> Vec<Disk> {
+    pub(super) fn snapshots_of(&self, volume: &str) -> Vec<Disk> {
         self.0.lock().get(volume).cloned().unwrap_or_default()
     }
 
@@ -39,7 +39,9 @@ impl VolumeSnapshots {
         for pod in world.with_api(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
             let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
-            if member.members.iter().filter(|(.., is_learner)| !is_learner).count() < MIN_VOTERS {
+            if member.members.iter().filter(|(.., is_learner)| !is_learner).count()
+                < MIN_VOTERS_FOR_ROLLBACK
+            {
                 continue;
             }
             for volume in pod_volume_names(world, text("name")) {

@@ -9,7 +9,7 @@ use crate::{
     oracles::{durability::KEEPS_REACHABLE_WRITES, spec::VALID_SPEC_IS_ACCEPTED},
     report::{
         Verdict,
-        log_capture::{LOGS_NO_ERROR, LoggedPlan},
+        log_capture::{LoggedPlan, NO_ERROR_LOGGED_RULE},
         run::{ClusterSnapshot, MarkerKind, RunEvent, RunOutcome},
     },
 };
@@ -19,7 +19,7 @@ const STUCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Invariants that unrelated bugs can violate. Their failures are also grouped by the violation's evidence text.
 const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
-    &[LOGS_NO_ERROR, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
+    &[NO_ERROR_LOGGED_RULE, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
 
 /// The maximum number of words of a message that are used for grouping. Later words are details, such as object lists.
 const MAX_MESSAGE_WORDS: usize = 24;
@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn different_errors_in_the_log_of_the_operator_are_different_causes() {
-        let cause = |evidence| violation_cause(LOGS_NO_ERROR, evidence, &FailureContext::default());
+        let cause =
+            |evidence| violation_cause(NO_ERROR_LOGGED_RULE, evidence, &FailureContext::default());
         assert_eq!(cause("demo-1 is removed twice"), cause("demo-2 is removed twice"));
         assert_ne!(cause("demo-1 is removed twice"), cause("demo-1 has no claim"));
     }

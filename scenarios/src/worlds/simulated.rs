@@ -236,7 +236,7 @@ impl World for SimulatedWorld {
 
     fn noticed(&self) -> Vec<Violation> {
         let bugs = log_capture::captured_errors().into_iter().map(|evidence| Violation {
-            invariant: log_capture::LOGS_NO_ERROR,
+            invariant: log_capture::NO_ERROR_LOGGED_RULE,
             at: self.kubernetes.clock().elapsed(),
             evidence,
         });

@@ -30,7 +30,7 @@ struct SearchNode<'a> {
 }
 
 /// The number of operations that a prefix uses from each optional group, by group index.
-type UsedCounts = BTreeMap<usize, usize>;
+type UsedCountByGroup = BTreeMap<usize, usize>;
 
 /// Searches for a linearization in at most `budget` steps.
 pub(super) fn find_linearization<'a>(
@@ -38,8 +38,8 @@ pub(super) fn find_linearization<'a>(
     budget: usize,
 ) -> SearchOutcome<'a> {
     let start = SearchNode::default().admit_ready_operations(problem);
-    let mut queue = VecDeque::from([(start, UsedCounts::new())]);
-    let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedCounts>> = BTreeMap::new();
+    let mut queue = VecDeque::from([(start, UsedCountByGroup::new())]);
+    let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedCountByGroup>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
     while let Some((node, used)) = queue.pop_front() {
         let Some(due) = node.next_due_operation(problem) else {
@@ -65,7 +65,7 @@ pub(super) fn find_linearization<'a>(
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
 
-fn is_subset(fewer: &UsedCounts, more: &UsedCounts) -> bool {
+fn is_subset(fewer: &UsedCountByGroup, more: &UsedCountByGroup) -> bool {
     fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
 }
 
@@ -102,9 +102,9 @@ impl<'a> SearchNode<'a> {
     fn after_optional(
         &self,
         problem: &SearchProblem<'a>,
-        used: &UsedCounts,
+        used: &UsedCountByGroup,
         now: Duration,
-    ) -> Vec<(Self, UsedCounts)> {
+    ) -> Vec<(Self, UsedCountByGroup)> {
         let mut nodes = Vec::new();
         for (index, group) in problem.optional.iter().enumerate() {
             let count = used.get(&index).copied().unwrap_or(0);

@@ -95,8 +95,8 @@ pub fn reduce_to_supported(
 ) -> Result<SupportedScenario, UnsupportedSentence> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back =
-        (cannot(adapter, DOWNGRADES) && has_downgrade(scenario)).then(|| DOWNGRADES.to_owned());
+    let back = (is_unsupported(adapter, DOWNGRADES) && has_downgrade(scenario))
+        .then(|| DOWNGRADES.to_owned());
     if let Some(sentence) = first_non_portable_sentence(scenario).or(size).or(back) {
         return Err(UnsupportedSentence(sentence));
     }
@@ -114,7 +114,7 @@ pub fn reduce_to_supported(
             was_deleted |= data == DataEffect::Ends;
             if was_deleted
                 && matches!(data, DataEffect::Begins | DataEffect::BeginsAgain)
-                && cannot(adapter, volumes)
+                && is_unsupported(adapter, volumes)
             {
                 return Err(UnsupportedSentence(volumes.to_owned()));
             }
@@ -157,16 +157,16 @@ fn supports_action(adapter: &Adapter, action: &Action) -> bool {
         Action::User(action) if required_change(action).flatten().is_some_and(lacks_template) => {
             false
         }
-        Action::Strike(strike) => !cannot(adapter, &strike.fault.to_string()),
-        _ => !cannot(adapter, &action.to_string()),
+        Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
+        _ => !is_unsupported(adapter, &action.to_string()),
     }
 }
 
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
-        _ if cannot(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !cannot(adapter, VOLUMES_DELETED),
-        Expectation::OnlyVolumesLeft { .. } => !cannot(adapter, VOLUMES_RETAINED),
+        _ if is_unsupported(adapter, &expectation.to_string()) => false,
+        Expectation::NothingLeft { .. } => !is_unsupported(adapter, VOLUMES_DELETED),
+        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, VOLUMES_RETAINED),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -177,10 +177,10 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
 
 fn substitute_expectation(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
     let other = match *expectation {
-        Expectation::NothingLeft { within } if cannot(adapter, VOLUMES_DELETED) => {
+        Expectation::NothingLeft { within } if is_unsupported(adapter, VOLUMES_DELETED) => {
             Expectation::OnlyVolumesLeft { within }
         }
-        Expectation::OnlyVolumesLeft { within } if cannot(adapter, VOLUMES_RETAINED) => {
+        Expectation::OnlyVolumesLeft { within } if is_unsupported(adapter, VOLUMES_RETAINED) => {
             Expectation::NothingLeft { within }
         }
         _ => return substitute_wait(expectation),
@@ -195,7 +195,7 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
 }
 
 /// Whether an entry of the adapter's `cannot` list covers `sentence`, in its current or its older wording.
-fn cannot(adapter: &Adapter, sentence: &str) -> bool {
+fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
     let older = older_wording(sentence);
     let mut wordings = older.as_deref().into_iter().chain([sentence]);
     wordings.any(|it| adapter.cannot.iter().any(|words| starts_with_words(it, words)))

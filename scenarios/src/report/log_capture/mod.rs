@@ -22,7 +22,7 @@ use tracing_subscriber::{
 pub use self::plans::{LoggedPlan, LoggedPlans, take_plans};
 
 /// The name of the invariant that is violated when the operator logs an error.
-pub(crate) const LOGS_NO_ERROR: &str = "the operator reports no bug of its own";
+pub(crate) const NO_ERROR_LOGGED_RULE: &str = "the operator reports no bug of its own";
 
 thread_local! {
     static ERRORS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };

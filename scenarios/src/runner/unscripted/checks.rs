@@ -107,7 +107,7 @@ impl ScenarioRun<'_> {
             let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
                 && observed.pods.iter().all(|pod| pod.ready);
             if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
-                return Ok(run.dead_end_or_stuck(observed, resource));
+                return Ok(run.classify_stall(observed, resource));
             }
             let needs_copy_by_hand = !run.has_backup()
                 && observed.pods.iter().all(|pod| pod.volume_going)
@@ -116,7 +116,7 @@ impl ScenarioRun<'_> {
                 run.oracles.last_write_time() > Some(began) && run.user.serves_new_client().await;
             Ok(match (is_served, resource.condition("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) => stuck_at_reason(resource),
+                (true, _) => describe_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
@@ -126,8 +126,8 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    fn dead_end_or_stuck(&self, observed: &Observation, resource: &ObservedCluster) -> PollResult {
-        self.dead_end(observed, resource).unwrap_or_else(|| stuck_at_reason(resource))
+    fn classify_stall(&self, observed: &Observation, resource: &ObservedCluster) -> PollResult {
+        self.dead_end(observed, resource).unwrap_or_else(|| describe_stuck_operator(resource))
     }
 
     fn dead_end(&self, observed: &Observation, resource: &ObservedCluster) -> Option<PollResult> {
@@ -211,7 +211,7 @@ impl ScenarioRun<'_> {
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
                 }
-                (None, _) => run.dead_end_or_stuck(observed, resource),
+                (None, _) => run.classify_stall(observed, resource),
             })
         })
         .await
@@ -314,7 +314,7 @@ fn awaits_impossible_backup(object: &Value) -> bool {
 }
 
 /// Describes a stuck operator by its condition reason, so that runs with the same cause are grouped together.
-fn stuck_at_reason(resource: &ObservedCluster) -> PollResult {
+fn describe_stuck_operator(resource: &ObservedCluster) -> PollResult {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))

@@ -47,7 +47,7 @@ impl ScenarioRun<'_> {
                 self.deleted = Some(self.user.elapsed());
             }
             DataEffect::GoesBack => {
-                self.open_lossy_request(RequestKind::Restore, action.to_string(), None).await
+                self.track_recovery_request(RequestKind::Restore, action.to_string(), None).await
             }
             DataEffect::Moves => self.record_resize(),
             _ if action.is_kind(&DELETE_PVCS) || action.is_kind(&DELETE_EXTERNAL_MEMBERS) => {

@@ -27,11 +27,13 @@ impl ScenarioRun<'_> {
         let request = match key {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
-            RECOVERY_ANNOTATION if !is_advised => Some((QuorumRecovery, self.voter_floor())),
-            RECOVERY_ANNOTATION => Some((QuorumRecovery, self.surviving_floor())),
-            RESTORE_ANNOTATION if is_advised => Some((Restore, self.surviving_floor())),
-            RESTORE_ANNOTATION => Some((Restore, self.restore_floor(value).await?)),
-            USE_VOLUMES_ANNOTATION if is_advised => Some((ReuseVolumes, self.volume_floor(value))),
+            RECOVERY_ANNOTATION if !is_advised => Some((QuorumRecovery, self.voter_revision())),
+            RECOVERY_ANNOTATION => Some((QuorumRecovery, self.surviving_revision())),
+            RESTORE_ANNOTATION if is_advised => Some((Restore, self.surviving_revision())),
+            RESTORE_ANNOTATION => Some((Restore, self.restore_revision(value).await?)),
+            USE_VOLUMES_ANNOTATION if is_advised => {
+                Some((ReuseVolumes, self.volume_revision(value)))
+            }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
             _ => None,
         };
@@ -40,7 +42,7 @@ impl ScenarioRun<'_> {
                 let names_backup = floor.is_some() && !value.contains('@');
                 self.oracles.is_restore_possible = is_advised || names_backup;
             }
-            self.open_lossy_request(kind, value.to_owned(), floor).await;
+            self.track_recovery_request(kind, value.to_owned(), floor).await;
         }
         let command = format!("annotate {key}={value}");
         self.attempt_or_skip(&command, async |user, cluster| {
@@ -50,7 +52,7 @@ impl ScenarioRun<'_> {
         .map(drop)
     }
 
-    pub(super) async fn open_lossy_request(
+    pub(super) async fn track_recovery_request(
         &mut self,
         kind: RequestKind,
         value: String,
@@ -79,13 +81,13 @@ impl ScenarioRun<'_> {
                 revision: it.highest,
                 because: "the latest state in the backup store had revision",
             }),
-            to => self.requested_floor(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+            to => self.requested_min_revision(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
             restore["cluster"].as_str().is_some_and(|it| it.ends_with(&self.oracles.lineage.uid));
         self.oracles.is_restore_possible = is_unique && restore["to"].is_null() && floor.is_some();
-        self.open_lossy_request(NewCluster, "spec.bootstrap".to_owned(), floor).await;
+        self.track_recovery_request(NewCluster, "spec.bootstrap".to_owned(), floor).await;
         Ok(())
     }
 
@@ -94,14 +96,14 @@ impl ScenarioRun<'_> {
     }
 
     /// Returns the highest revision in the backup store or on a responsive voter.
-    fn surviving_floor(&self) -> Option<MinRevision> {
+    fn surviving_revision(&self) -> Option<MinRevision> {
         let because = "the backup store had every write up to revision";
         let stored =
             self.stored_revisions().map(|it| MinRevision { revision: it.restorable, because });
-        stored.max(self.voter_floor())
+        stored.max(self.voter_revision())
     }
 
-    fn voter_floor(&self) -> Option<MinRevision> {
+    fn voter_revision(&self) -> Option<MinRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let observed = self.last.as_ref().filter(|_| self.faults.is_healed());
         let observed = observed.filter(|it| self.destroyed < Some(it.at));
@@ -115,10 +117,10 @@ impl ScenarioRun<'_> {
     }
 
     /// The revision that a `restore` annotation names, directly or through an EtcdBackup.
-    async fn restore_floor(&mut self, value: &str) -> Result<Option<MinRevision>, RunFailure> {
+    async fn restore_revision(&mut self, value: &str) -> Result<Option<MinRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.requested_floor(revision.parse().ok()));
+            return Ok(self.requested_min_revision(revision.parse().ok()));
         }
         let backups =
             self.with_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
@@ -126,18 +128,18 @@ impl ScenarioRun<'_> {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self.requested_floor(backup.and_then(|it| it["status"]["revision"].as_i64())))
+        Ok(self.requested_min_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
     /// Returns the requested revision as the minimum to preserve, or `None` after a quorum recovery, which makes
     /// revisions ambiguous.
-    fn requested_floor(&self, revision: Option<i64>) -> Option<MinRevision> {
+    fn requested_min_revision(&self, revision: Option<i64>) -> Option<MinRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinRevision { revision, because: "the user asked for revision" })
     }
 
     /// Returns the last acknowledged revision, if `uid` is the cluster that served last and its volumes are undamaged.
-    fn volume_floor(&self, uid: &str) -> Option<MinRevision> {
+    fn volume_revision(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         (uid == oracles.lineage.uid && !oracles.is_damaged)

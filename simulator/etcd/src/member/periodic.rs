@@ -98,7 +98,7 @@ impl Member {
         let current = self.version_of_cluster();
         let target = self.state.downgrade.as_ref();
         if let Some(target) = target.and_then(|text| text.parse::<Version>().ok()) {
-            let latest = self.members_versions().and_then(|all| all.into_iter().max());
+            let latest = self.all_member_versions().and_then(|all| all.into_iter().max());
             if current.is_some_and(|current| current > target) {
                 drop(self.propose(Op::ClusterVersion(target.to_string())));
             } else if latest == Some(target) {
@@ -107,7 +107,7 @@ impl Member {
             }
             return;
         }
-        let oldest = self.members_versions().and_then(|all| all.into_iter().min());
+        let oldest = self.all_member_versions().and_then(|all| all.into_iter().min());
         let decided = match (current, oldest) {
             (None, oldest) => oldest.unwrap_or(MIN_CLUSTER_VERSION),
             (Some(current), Some(oldest)) if oldest > current => oldest,
@@ -118,7 +118,7 @@ impl Member {
     }
 
     /// Returns the etcd versions of all members, or `None` if any is unknown.
-    fn members_versions(&self) -> Option<Vec<Version>> {
+    fn all_member_versions(&self) -> Option<Vec<Version>> {
         let versions = self.state.members.ids().map(|id| {
             if id == self.id { Some(self.version) } else { self.links.get(&id).map(|l| l.version) }
         });

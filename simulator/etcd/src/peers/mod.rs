@@ -23,7 +23,7 @@ use protocol::{PeerResponse, RequestKind};
 
 pub(super) use dial::request_url;
 pub(super) use listener::serve;
-pub(super) use snapshot_transfer::start_if_large as start_large_snapshot;
+pub(super) use snapshot_transfer::send_if_large as start_large_snapshot;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;

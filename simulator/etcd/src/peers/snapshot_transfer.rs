@@ -30,7 +30,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
 /// Starts sending a snapshot on a dedicated connection. Returns `false` if it is small enough for the regular stream.
-pub(crate) fn start_if_large(server: &Arc<Server>, message: &Message) -> bool {
+pub(crate) fn send_if_large(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
     if size < server.process().bandwidth() / CHUNKS_PER_SECOND {

@@ -24,7 +24,7 @@ impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
         let served_by =
             if request.get_ref().serializable { ServedBy::All } else { ServedBy::Voters };
-        let credentials = self.admit_on("Range", served_by, &request)?;
+        let credentials = self.admit_served_by("Range", served_by, &request)?;
         let request = request.into_inner();
         check_range(&request)?;
         if request.serializable {

@@ -31,7 +31,7 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let credentials = self.admit_on("Status", ServedBy::All, &request)?;
+        let credentials = self.admit_served_by("Status", ServedBy::All, &request)?;
         self.to_maintenance_status(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
@@ -100,7 +100,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
-        let credentials = self.admit_on("Snapshot", ServedBy::All, &request)?;
+        let credentials = self.admit_served_by("Snapshot", ServedBy::All, &request)?;
         self.to_maintenance_status(self.require_root(&credentials))?;
         self.server.wait_for_database().await;
         let (mut state, version) = self.server.with_member(|member| {

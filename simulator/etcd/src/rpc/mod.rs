@@ -89,12 +89,12 @@ impl GrpcApi {
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.admit_on(method, ServedBy::Voters, request)
+        self.admit_served_by(method, ServedBy::Voters, request)
     }
 
     /// Counts a call and returns its credentials. Rejects it if this member is a learner that cannot serve it, or if
     /// the client requires a leader and there is none.
-    fn admit_on<T>(
+    fn admit_served_by<T>(
         &self,
         method: &'static str,
         served_by: ServedBy,
