@@ -263,7 +263,7 @@ fn is_omitted(field: &GoField, value: &Value) -> bool {
         (GoType::List(_), Value::Array(items)) => items.is_empty() && !field.required,
         (GoType::Map(_), Value::Object(entries)) => entries.is_empty() && !field.required,
         (GoType::Text | GoType::Bool | GoType::Int32 | GoType::Int64 | GoType::Float, _) => {
-            is_zero(value) && !field.keeps_zero_value
+            is_zero(value) && !field.keeps_zero
         }
         _ => false,
     }

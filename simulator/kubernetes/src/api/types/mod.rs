@@ -55,7 +55,7 @@ pub(super) struct GoField {
     /// Whether the field is kept when it is an empty list or map.
     pub(super) required: bool,
     /// Whether the field is kept when it is `0`, `""` or `false`.
-    pub(super) keeps_zero_value: bool,
+    pub(super) keeps_zero: bool,
 }
 
 /// All types that the built-in kinds use.
@@ -108,10 +108,9 @@ fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> G
     let (name, package, group) = (part(), part(), part());
     let message = format!("{group}.{package}.{name}");
     let fields = properties.iter().map(|(name, schema)| {
-        let keeps_zero_value =
-            schema.get("default").is_some() || protobuf::keeps_zero_value(&message, name);
+        let keeps_zero = schema.get("default").is_some() || protobuf::keeps_zero(&message, name);
         let required = required.contains(&name.as_str());
-        (name.clone(), GoField { of: read_type(schema), required, keeps_zero_value })
+        (name.clone(), GoField { of: read_type(schema), required, keeps_zero })
     });
     GoStruct { name: name.to_owned(), package: package.to_owned(), fields: fields.collect() }
 }

@@ -79,7 +79,7 @@ struct FieldDefinition {
     name: &'static str,
     shape: FieldShape,
     of: FieldType,
-    keeps_zero_value: bool,
+    keeps_zero: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,8 +140,8 @@ fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> 
         b'e' => FieldType::Texts,
         _ => FieldType::Message(kind.strip_prefix('=')?),
     };
-    let keeps_zero_value = kind.ends_with('!');
-    let field = FieldDefinition { name, shape, of, keeps_zero_value };
+    let keeps_zero = kind.ends_with('!');
+    let field = FieldDefinition { name, shape, of, keeps_zero };
     Some((number.parse().ok()?, field))
 }
 
@@ -170,7 +170,7 @@ fn decode_message(
         match field.shape {
             FieldShape::One => {
                 let value = decode_value(field, raw)?;
-                if field.keeps_zero_value || !is_zero(&value) {
+                if field.keeps_zero || !is_zero(&value) {
                     object.insert(name, value);
                 }
             }
@@ -198,9 +198,9 @@ fn decode_message(
 }
 
 /// Whether field `name` of a message such as `core.v1.Probe` is a Go pointer, so that zero differs from unset.
-pub(crate) fn keeps_zero_value(message: &str, name: &str) -> bool {
+pub(crate) fn keeps_zero(message: &str, name: &str) -> bool {
     let field = MESSAGES.get(message).and_then(|message| find_field(message, name));
-    field.is_none_or(|field| field.keeps_zero_value)
+    field.is_none_or(|field| field.keeps_zero)
 }
 
 fn find_field(message: &'static MessageDefinition, name: &str) -> Option<&'static FieldDefinition> {
