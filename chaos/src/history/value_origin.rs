@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn a_write_that_moved_to_another_revision_is_a_violation() {
         let puts = vec![put("a", "x", (0, 5), Some(4))];
-        assert_violation(puts, read("a", (6, 10), 9, Some(("x", 7))), "acknowledged at 4");
+        assert_violation(puts, read("a", (6, 10), 9, Some(("x", 7))), "at revision 4");
     }
 
     #[test]
