@@ -44,7 +44,7 @@ async fn check_manifest(files: &dyn ObjectStore, manifest: &Path) -> Option<Stri
     match files.head(&Path::from(path)).await {
         Err(_) => Some(format!("refers to {path}, which does not exist")),
         Ok(found) if found.size != size && !is_packed => {
-            Some(format!("records {size} bytes, but the snapshot has {} bytes bytes", found.size))
+            Some(format!("records {size} bytes, but the snapshot has {} bytes", found.size))
         }
         Ok(_) => None,
     }

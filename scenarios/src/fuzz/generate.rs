@@ -247,10 +247,10 @@ mod tests {
     #[test]
     fn a_restart_request_is_followed_by_a_wait() {
         let made = (1..2_000).map(|seed| scenario(seed, &Fault::kinds()).to_string());
-        let asked: Vec<String> = made.filter(|it| it.contains("all members restarted")).collect();
+        let asked: Vec<String> = made.filter(|it| it.contains("a rolling restart")).collect();
         assert!(asked.len() > 20);
         for text in asked {
-            let lines = text.lines().skip_while(|it| !it.contains("all members restarted"));
+            let lines = text.lines().skip_while(|it| !it.contains("a rolling restart"));
             let mut until_healed = lines.take_while(|it| !it.contains("heal everything"));
             assert!(until_healed.any(|it| it.starts_with("  wait")), "{text}");
         }
