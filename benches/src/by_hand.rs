@@ -26,7 +26,7 @@ type StepSeconds = [f64; SIZES.len()];
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
 pub struct ByHand {
-    /// The script that scales by hand. It uses the current context of the kubeconfig.
+    /// The script that scales by hand. It gets `--context` and `--namespace` in the variables CONTEXT and NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
     pub script: PathBuf,
     /// The etcd version.
@@ -106,15 +106,16 @@ fn time_script(options: &ByHand) -> Result<StepSeconds, Box<dyn Error>> {
     if let Some(kubeconfig) = &options.kube.kubeconfig {
         command.env("KUBECONFIG", kubeconfig);
     }
-    if let Some(image) = &options.kube.image {
-        command.env("IMAGE", image);
+    let KubeOptions { image, context, namespace, .. } = &options.kube;
+    for (variable, value) in [("IMAGE", image), ("CONTEXT", context), ("NAMESPACE", namespace)] {
+        command.env(variable, value.as_deref().unwrap_or_default());
     }
     let output = command.stderr(Stdio::inherit()).output()?;
     let text = String::from_utf8_lossy(&output.stdout);
     // The script prints `SIZE SECONDS` after each step.
     let seconds: Vec<f64> =
         text.lines().filter_map(|line| line.split(' ').nth(1)?.parse().ok()).collect();
-    StepSeconds::try_from(seconds).map_err(|_| {
+    StepSeconds::try_from(seconds).ok().filter(|_| output.status.success()).ok_or_else(|| {
         format!("expected {} timings, but it printed {text:?} ({})", SIZES.len(), output.status)
             .into()
     })
