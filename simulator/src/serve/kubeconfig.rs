@@ -3,12 +3,15 @@
 use std::{
     fs,
     io::{self, Write as _},
-    net::SocketAddr,
+    net::{SocketAddr, TcpStream},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 /// The first line of every generated file, which marks it as safe to overwrite.
 pub(super) const GENERATED_MARKER: &str = "# Written by `simulator serve`.";
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An error writing the kubeconfig.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +66,9 @@ impl TemporaryKubeconfig {
         if !can_overwrite(path).map_err(failed)? {
             return Err(KubeconfigError::SomebodyElses(path.to_owned()));
         }
+        if is_in_use(path, address) {
+            return Err(failed(io::Error::other("a running simulator uses it")));
+        }
         let mut draft = path.as_os_str().to_owned();
         draft.push(format!(".{}.tmp", address.port()));
         let mut file = fs::File::create_new(&draft).map_err(failed)?;
@@ -73,6 +79,14 @@ impl TemporaryKubeconfig {
         }
         Ok(Self(path.to_owned()))
     }
+}
+
+/// Whether the generated kubeconfig at `path` names another server than `own`, which still accepts connections.
+fn is_in_use(path: &Path, own: SocketAddr) -> bool {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let server =
+        text.lines().find_map(|it| it.trim().strip_prefix("server: http://")?.parse().ok());
+    server.is_some_and(|it| it != own && TcpStream::connect_timeout(&it, PROBE_TIMEOUT).is_ok())
 }
 
 impl Drop for TemporaryKubeconfig {
@@ -130,5 +144,15 @@ mod tests {
         let error = write(&path, address()).unwrap_err();
         fs::remove_file(&path).unwrap();
         assert!(error.to_string().contains("--kubeconfig"), "{error}");
+    }
+
+    #[test]
+    fn the_kubeconfig_of_a_running_playground_is_not_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("kubeconfig");
+        let running = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let _first = TemporaryKubeconfig::create(&path, running.local_addr().unwrap()).unwrap();
+        let error = TemporaryKubeconfig::create(&path, address()).err().unwrap().to_string();
+        assert!(error.contains("a running simulator uses it"), "{error}");
     }
 }

@@ -129,6 +129,7 @@ async fn unsupported_requests_say_what_to_use_instead() {
             ("p/portforward", ("upgrade", "SPDY/3.1"), "kubectl etcd shell"),
             ("p/portforward?ports=2379", ("origin", "http://example.org"), "web pages"),
             ("", ("origin", "null"), "web pages"),
+            ("", ("host", "rebound.example:6443"), "web pages"),
         ] {
             let request = http::Request::get(format!("{PODS}/{path}")).header(header.0, header.1);
             let error = client.request_text(request.body(Vec::new()).unwrap()).await.unwrap_err();

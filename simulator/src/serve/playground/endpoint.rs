@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::{Either, Full};
 use hyper::{body::Incoming, client, server, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -70,8 +70,7 @@ impl ApiEndpoint {
         &self,
         request: Request<Incoming>,
     ) -> Result<Response<ResponseBody>, ApiError> {
-        // There is no authentication, and any web page can open a WebSocket to a loopback address.
-        if request.headers().contains_key(header::ORIGIN) {
+        if may_come_from_web_page(request.headers()) {
             let message = "the playground rejects requests from web pages; use kubectl";
             return Err(ApiError::new(403, "Forbidden", message));
         }
@@ -110,6 +109,13 @@ impl ApiEndpoint {
         })?;
         Ok(response.map(Either::Left))
     }
+}
+
+/// There is no authentication, and a web page can reach a loopback address by WebSocket or by DNS rebinding.
+fn may_come_from_web_page(headers: &HeaderMap) -> bool {
+    let host = headers.get(header::HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
+    let is_address = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
+    headers.contains_key(header::ORIGIN) || !is_address
 }
 
 /// Adds a warning that kubectl prints, because a user's own pod fails to start with an error that does not say why.

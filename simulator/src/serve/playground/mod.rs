@@ -52,7 +52,7 @@ pub async fn playground(
     }
     drop(kubeconfig);
     cluster.stop().await?;
-    let _ = writeln!(out, "\nStopped the playground and removed {}.", options.kubeconfig.display());
+    let _ = writeln!(out, "\nStopped the playground.");
     Ok(())
 }
 
