@@ -1,6 +1,7 @@
 //! Runs the examples of the manual (README.md and every page under docs/) and the manifests in examples/.
 //!
-//! `cargo test --workspace --test manual` runs them all. `MANUAL_PAGE=operator/tls,examples/` selects the files whose
+//! `cargo test --workspace --no-run` builds the programs that they use, and `cargo test --workspace --test manual`
+//! then runs them all. `MANUAL_PAGE=operator/tls,examples/` selects the files whose
 //! path contains one of these texts. Pages are read at run time, so editing one needs no build.
 //!
 //! # Blocks and directives

@@ -32,7 +32,7 @@ pub fn link_built(folder: &Path) -> Outcome {
         let program = Path::new(env!("CARGO_BIN_EXE_scenarios")).with_file_name(name);
         if !program.is_file() {
             return Err(format!(
-                "{} is not built: run `cargo test --workspace --test manual`",
+                "{} is not built: run `cargo test --workspace --no-run`",
                 program.display()
             ));
         }
