@@ -55,7 +55,7 @@ pub async fn backup(
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();
-    print(&format!("{created} has every write up to revision {revision}: {location}"))
+    print(&format!("{created} has every write up to revision {revision}; stored at {location}"))
 }
 
 /// Watches the EtcdBackup until it finishes, passing each new status message to `progress`.

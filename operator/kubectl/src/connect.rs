@@ -47,7 +47,9 @@ pub struct ConnectOptions {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("the API server did not respond within {0:?}; check it, or raise --request-timeout")]
+#[error(
+    "the API server did not respond within {0:?}; check the connection, or raise --request-timeout"
+)]
 struct RequestTimedOut(Duration);
 
 /// Connects with the kubeconfig's credentials, or with the pod's service account if there is no kubeconfig.

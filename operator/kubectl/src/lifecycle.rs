@@ -64,7 +64,7 @@ pub async fn fence(
             false => format!("{member} will start again{later}\n"),
         });
     }
-    reject(format!("{name} keeps changing, so nothing was written; try again"))
+    reject(format!("every update of EtcdCluster {name} conflicted with another write; try again"))
 }
 
 /// Returns the member's name, and the value of the fencing annotation with that member added or removed.

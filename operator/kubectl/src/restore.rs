@@ -62,7 +62,7 @@ pub async fn restore_with_timeout(
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         PluginError::Refused(format!(
-            "{name} has not been bootstrapped yet: name the backup in \
+            "{name} has not been bootstrapped yet: to create it from a backup, set \
              spec.bootstrap.restore.backupRef"
         ))
     })?;
@@ -78,7 +78,7 @@ pub async fn restore_with_timeout(
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.format_command("status", name);
     Ok(format!(
-        "the operator accepted the restore of {name}. {status} shows its progress; to undo it, restore the backup that the operator made first\n"
+        "the operator accepted the restore of {name}. {status} shows the progress. The operator backs up the current data first; restore that backup to undo the restore\n"
     ))
 }
 

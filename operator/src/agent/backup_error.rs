@@ -28,15 +28,15 @@ pub enum BackupError {
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "an earlier cluster with this name already has a backup with this name: {0}. To back up \
+        "the backup name is already used by an earlier cluster of the same name: {0}. To back up \
          the current data, choose another name. To restore the earlier backup, reference it and \
          its cluster in spec.bootstrap.restore of a new cluster"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup refers to data that predates this cluster, and the store does not have that backup.
     #[error(
-        "this EtcdBackup is a copy that predates the cluster, so it cannot be taken again, and \
-         the store has no such backup of {0}. To restore it, set the original cluster's store, \
+        "this EtcdBackup predates the cluster, so the backup cannot be taken again, and it is \
+         not among the stored backups of {0}. To restore it, set the original cluster's store, \
          prefix, namespace and name in spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),

@@ -72,7 +72,7 @@ pub enum FetchError {
     #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
     Version(String, BackupTooNew),
     #[error(
-        "cannot restore a snapshot file to {0}, because it has no timestamps: specify a \
+        "cannot restore a snapshot file to time {0}, because the file has no timestamps: specify a \
          revision instead"
     )]
     NoTimes(Timestamp),
@@ -83,7 +83,7 @@ pub enum FetchError {
     Unreadable(String, #[source] database::ReadError),
     /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
-        "the data of {name} takes {} MiB and the quota is {} MiB: raise spec.options.quotaBackendBytes, or spec.storage.size if that is not set", size >> 20, quota >> 20
+        "the data of {name} takes {} MiB, but the backend quota is {} MiB: raise spec.options.quotaBackendBytes if it is set, otherwise spec.storage.size", size >> 20, quota >> 20
     )]
     Quota {
         name: String,
@@ -195,17 +195,17 @@ impl fmt::Display for LatestStateIncomplete {
                 write!(f, "the log file after revision {last} is not in the store")?
             }
             (None, None) => {
-                f.write_str("the full backup that its log starts from is not in the store")?
+                f.write_str("the full backup that the change log starts from is not in the store")?
             }
         }
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". Unless the store is a replica that is still being copied, it will not arrive. To accept the loss and restore \
+                ". The file is lost, unless the store is a replica that is still being copied. To accept the loss and restore \
                  revision {last}, set `to: {last}` in spec.bootstrap.restore, or replace `@latest` with `@{last}` in the \
                  restore annotation"
             ),
-            None => f.write_str(". Wait for it to arrive, or restore an older backup by its name"),
+            None => f.write_str(". Wait for the missing file, or restore an older backup by name"),
         }
     }
 }
@@ -235,7 +235,7 @@ pub enum RawSnapshotError {
     #[error("{0} is empty")]
     Empty(String),
     #[error(
-        "{file} is in the unsupported format {with}: extract the snapshot and store that instead"
+        "{file} is in the unsupported format {with}: extract the snapshot and upload the extracted file"
     )]
     Packed {
         file: String,

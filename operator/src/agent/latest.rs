@@ -199,7 +199,7 @@ mod tests {
             (log_gap, "log file after revision 12", "`to: 12`"),
             (vec![Backup(1, 10), Manifest(3, 20)], "snapshot of backup b3", "`to: 10`"),
             (vec![Manifest(3, 20), Log(4, 21, 25)], "snapshot of backup b3", "older backup"),
-            (orphaned_log, "full backup that its log starts from", "older backup"),
+            (orphaned_log, "full backup that the change log starts from", "older backup"),
         ] {
             let error = latest_state(&objects).await.expect_err(cause);
             assert!(error.contains(cause) && error.contains(advice), "{error}");

@@ -25,12 +25,12 @@ use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_er
 enum RequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
     AlreadyRunning,
-    #[error("the cluster ID has changed, so no restore was requested; check the cluster first")]
+    #[error("no restore was requested, because the etcd cluster ID has changed; check the status")]
     ClusterReplaced,
     #[error("the EtcdCluster was deleted")]
     Deleted,
     #[error(
-        "no restore was requested: the status still reports an earlier request that has been withdrawn; check that the operator runs, and try again"
+        "no restore was requested: the status still reports an earlier request, which was withdrawn; check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]

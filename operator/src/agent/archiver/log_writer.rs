@@ -126,7 +126,7 @@ impl LogWriter {
     ) -> Result<(), ArchiverError> {
         let (last, known) = (self.last_revision(), self.history);
         if history != known {
-            let what = format!("its history ID has changed to {history}");
+            let what = format!("the cluster's history ID is {history}, expected {known}");
             return Err(ArchiverError::OtherHistory(what));
         }
         if revision < last {

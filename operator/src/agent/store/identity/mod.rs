@@ -58,7 +58,7 @@ pub(super) fn with_aws_workload_identity(
     let is_set = |(variable, _): &(&'static str, _)| required_env_var(context, variable).is_ok();
     let found = AWS_IDENTITY_ENV_VARS.iter().find(|all| all.iter().all(is_set));
     let missing = StoreError::NoIdentity(
-        "AWS: add the annotation eks.amazonaws.com/role-arn to it, or create an EKS Pod Identity association",
+        "AWS: annotate the ServiceAccount with eks.amazonaws.com/role-arn, or create an EKS Pod Identity association",
     );
     for (variable, key) in *found.ok_or(missing)? {
         builder = builder.with_config(*key, required_env_var(context, variable)?);
@@ -90,7 +90,7 @@ pub(super) fn with_azure_workload_identity(
     let value = |variable| {
         required_env_var(context, variable).map_err(|_| {
             StoreError::NoIdentity(
-                "Azure: add the annotation azure.workload.identity/client-id to it, and check \
+                "Azure: annotate the ServiceAccount with azure.workload.identity/client-id, and check \
                  that the Azure Workload ID webhook is running",
             )
         })
