@@ -141,7 +141,7 @@ struct RawViolation {
 }
 
 /// The number of expanded states between two progress reports.
-const STATES_PER_REPORT: usize = 1 << 16;
+const STATES_PER_PROGRESS_REPORT: usize = 1 << 16;
 
 impl Search<'_> {
     fn initial_states(&self) -> impl Iterator<Item = World> + use<> {
@@ -168,7 +168,7 @@ impl Search<'_> {
                     return Some(found);
                 }
                 self.progress.done += 1;
-                if self.progress.done.is_multiple_of(STATES_PER_REPORT) {
+                if self.progress.done.is_multiple_of(STATES_PER_PROGRESS_REPORT) {
                     self.update_progress();
                     on_progress(&self.progress);
                 }

@@ -260,7 +260,7 @@ impl<'a> CertificateFixtures<'a> {
         })
     }
 
-    fn apply_rule(&mut self, input: RotationInput) -> SignerSetId {
+    fn apply_rotation(&mut self, input: RotationInput) -> SignerSetId {
         if let Some(known) = self.decisions.get(&input) {
             return *known;
         }
@@ -321,10 +321,10 @@ impl TrustState {
             members_show: true,
             is_propagated: self.age == PropagationStage::Done,
         };
-        let mut next = certs.apply_rule(input);
+        let mut next = certs.apply_rotation(input);
         let files = &self.files[..MEMBER_COUNT];
         if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
-            next = certs.apply_rule(RotationInput { members_show: false, ..input });
+            next = certs.apply_rotation(RotationInput { members_show: false, ..input });
         }
         if next != self.now {
             (self.now, self.age) = (next, PropagationStage::New);
@@ -369,7 +369,7 @@ impl TrustState {
         steps
     }
 
-    fn find_rejection(&self, certs: &CertificateFixtures<'_>) -> Option<String> {
+    fn find_tls_rejection(&self, certs: &CertificateFixtures<'_>) -> Option<String> {
         let set = |id: SignerSetId| &certs.sets[id];
         let (files, now) = (self.files.map(set), set(self.now));
         let (user, members) = files.split_last()?;
@@ -404,7 +404,7 @@ pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
     let mut all: Vec<(TrustState, usize, String)> = vec![(first, 0, String::new())];
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {
-        if let Some(refused) = world.find_rejection(&certs) {
+        if let Some(refused) = world.find_tls_rejection(&certs) {
             let refused = Some((refused, trace_to(&all, next)));
             return TrustReport { worlds: all.len(), refused };
         }

@@ -91,7 +91,7 @@ struct RetainedVersions {
 }
 
 /// Placeholder row number for a version after the compacted revision. Such versions are always hashed.
-const AFTER_COMPACTION: u64 = u64::MAX;
+const UNCOMPACTED_ROW: u64 = u64::MAX;
 
 impl RetainedVersions {
     fn contains(&self, number: u64) -> bool {
@@ -129,13 +129,13 @@ impl RetainedVersions {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compacted { AFTER_COMPACTION } else { number };
+                    let this = if at.main > compacted { UNCOMPACTED_ROW } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
-                    if let Some(before) = before.filter(|it| *it != AFTER_COMPACTION) {
+                    if let Some(before) = before.filter(|it| *it != UNCOMPACTED_ROW) {
                         kept.set(before, false);
                     }
-                    if !at.is_deletion && this != AFTER_COMPACTION {
+                    if !at.is_deletion && this != UNCOMPACTED_ROW {
                         kept.set(this, true);
                     }
                 }

@@ -136,7 +136,7 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
     let server = &config.cluster_url;
     let selected = own_proxy.or_else(|| {
         let (scheme, host) = (server.scheme_str()?, server.host()?);
-        proxy::from_environment(scheme, host, server.port_u16(), |name| env::var(name).ok())
+        proxy::select_from_env(scheme, host, server.port_u16(), |name| env::var(name).ok())
     });
     config.proxy_url = match selected {
         Some(url) => Some(proxy::normalize(&url)?.parse().map_err(|_| proxy::InvalidProxy)?),

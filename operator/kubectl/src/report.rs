@@ -40,7 +40,7 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
 }
 
 /// The text that stands in for a part of the report that cannot be read.
-fn read_failure(error: &kube::Error) -> String {
+fn format_read_error(error: &kube::Error) -> String {
     format!("failed to read: {}\n", error_chain(error))
 }
 

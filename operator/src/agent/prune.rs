@@ -108,7 +108,7 @@ async fn find_prunable_files(
         let times = backups.iter().map(|it| it.manifest.time).collect();
         let mut kept = backups_after_log_gaps(backups, &files, job);
         kept.extend(retained_backups(&times, rule));
-        kept.extend(recovery_window_base(&times, job));
+        kept.extend(base_backup_time(&times, job));
         kept
     };
     // A backup without its snapshot must not displace one that can be restored. It is kept too, because the snapshot
@@ -126,7 +126,7 @@ async fn find_prunable_files(
 }
 
 /// Returns the time of the backup that is needed to restore to the start of the point-in-time recovery window.
-fn recovery_window_base(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
+fn base_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }

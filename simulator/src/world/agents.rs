@@ -97,7 +97,7 @@ impl Images for EtcdAndAgentImages {
             http: http_client(connector),
             folder: Arc::new(move |path| {
                 if path.trim_end_matches('/') == KEYS_MOUNT {
-                    return secret_store(&files, KEYS_MOUNT);
+                    return open_secret_volume(&files, KEYS_MOUNT);
                 }
                 let folder = open_volume(&disks, path)?;
                 let folder = match &volume_wrapper {
@@ -111,7 +111,7 @@ impl Images for EtcdAndAgentImages {
             }),
             variables: start.program.env,
             clock: Arc::new(WorldClock(self.etcd.clock)),
-            serve: handler.serve_callback(&self.net, start.host),
+            serve: handler.http_server_starter(&self.net, start.host),
             stop,
         };
         let work = async move {
@@ -184,7 +184,7 @@ fn open_volume(
 }
 
 /// Returns an in-memory store with the files of the Secret mounted at `path`.
-fn secret_store(
+fn open_secret_volume(
     files: &BTreeMap<String, Vec<u8>>,
     path: &str,
 ) -> object_store::Result<Arc<dyn ObjectStore>> {

@@ -104,11 +104,11 @@ pub(super) async fn dial_etcd(
     let connector = connector.with_timeout(CONNECT_TIMEOUT).with_tls(tls.cloned());
     let channel =
         member_endpoint(host, port, tls.is_some())?.connect_with_connector(connector).await?;
-    etcd_client_on(channel, counter, hook).await
+    build_etcd_client(channel, counter, hook).await
 }
 
 /// Creates an etcd client on `channel` whose calls are counted and intercepted.
-pub(super) async fn etcd_client_on(
+pub(super) async fn build_etcd_client(
     channel: tonic::transport::Channel,
     counter: &CallCounter,
     hook: Option<Interception>,

@@ -24,7 +24,7 @@ pub(super) struct HttpHandlerSlot(Arc<OnceLock<RequestHandler>>);
 
 impl HttpHandlerSlot {
     /// Returns a callback that serves the log archiver's HTTP handler on `host`.
-    pub(super) fn serve_callback(
+    pub(super) fn http_server_starter(
         &self,
         net: &Arc<dyn Net>,
         host: HostId,

@@ -182,7 +182,7 @@ impl World {
         let api_host = platform.net.add_host("kube-apiserver")?;
         names.add_static_entry(API_SERVER, platform.net.ip(api_host));
         let (frozen, standstill) = watch::channel(false);
-        let (driver, driven) = spawn_watched(control_plane::run_control_plane(
+        let (driver, driven) = spawn_with_exit_signal(control_plane::run_control_plane(
             Arc::clone(&api),
             Arc::clone(&plane),
             Arc::clone(&runtime),
@@ -308,7 +308,7 @@ impl World {
 }
 
 /// Spawns a task and returns a receiver that closes when the task ends or panics.
-fn spawn_watched(
+fn spawn_with_exit_signal(
     task: impl Future<Output = ()> + Send + 'static,
 ) -> (AbortHandle, watch::Receiver<()>) {
     let (alive, ended) = watch::channel(());

@@ -9,7 +9,7 @@ use tower::{ServiceBuilder, service_fn};
 
 use super::{
     calls::CallCounter,
-    clients::etcd_client_on,
+    clients::build_etcd_client,
     intercept_layer::{InterceptLayer, Interception},
     interceptor::{CallDestination, Interceptor},
 };
@@ -57,6 +57,6 @@ impl ClientTap {
         &self,
         channel: tonic::transport::Channel,
     ) -> Result<Client, Error> {
-        etcd_client_on(channel, &self.counter, Some(self.hook.clone())).await
+        build_etcd_client(channel, &self.counter, Some(self.hook.clone())).await
     }
 }

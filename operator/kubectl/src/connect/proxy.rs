@@ -11,7 +11,7 @@ use std::net::IpAddr;
 pub(super) struct InvalidProxy;
 
 /// Returns the proxy that the environment sets for a server, or `None` for a direct connection.
-pub(super) fn from_environment(
+pub(super) fn select_from_env(
     scheme: &str,
     host: &str,
     port: Option<u16>,
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     fn select_proxy(scheme: &str, host: &str, variables: &[(&str, &str)]) -> Option<String> {
-        from_environment(scheme, host, Some(6443), |name| {
+        select_from_env(scheme, host, Some(6443), |name| {
             variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
         })
     }

@@ -7,7 +7,7 @@ use kube::{
 };
 use operator::cluster::identity::CLUSTER_UID_LABEL;
 
-use super::read_failure;
+use super::format_read_error;
 use crate::Session;
 
 /// Maximum number of lines per log. A healthy member writes a few hundred a day.
@@ -24,7 +24,7 @@ pub(super) async fn collect_logs(
     let pods = session.api::<Pod>();
     let own = pods.list(&ListParams::default().labels(&format!("{CLUSTER_UID_LABEL}={uid}"))).await;
     match own {
-        Err(failure) => parts.push(("logs".to_owned(), read_failure(&failure))),
+        Err(failure) => parts.push(("logs".to_owned(), format_read_error(&failure))),
         Ok(own) => {
             for pod in &own.items {
                 parts.extend(collect_pod_logs(&pods, pod).await);
@@ -34,7 +34,7 @@ pub(super) async fn collect_logs(
     let everywhere: Api<Pod> = Api::all(session.backend.kube.clone());
     let operators = ListParams::default().labels("app.kubernetes.io/name=etcd-operator");
     match everywhere.list(&operators).await {
-        Err(failure) => parts.push(("log of the operator".to_owned(), read_failure(&failure))),
+        Err(failure) => parts.push(("log of the operator".to_owned(), format_read_error(&failure))),
         Ok(operators) => {
             for pod in &operators.items {
                 let namespace = pod.namespace().unwrap_or_default();
@@ -83,7 +83,7 @@ async fn fetch_log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous
         ..LogParams::default()
     };
     let log = pods.logs(pod, &params).await;
-    log.unwrap_or_else(|failure| read_failure(&failure))
+    log.unwrap_or_else(|failure| format_read_error(&failure))
 }
 
 /// Whether an operator log line, in text or JSON format, is about this cluster or about no cluster.

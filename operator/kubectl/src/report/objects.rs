@@ -16,7 +16,7 @@ use operator::{
 };
 use serde_json::Value;
 
-use super::read_failure;
+use super::format_read_error;
 use crate::{Session, status::belongs_to_cluster};
 
 /// The way to find the objects of one kind that belong to the cluster.
@@ -68,7 +68,7 @@ async fn list_as_yaml(
     };
     let list = match api.list(&params).await {
         Ok(list) => list.items,
-        Err(failure) => return read_failure(&failure),
+        Err(failure) => return format_read_error(&failure),
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match of {

@@ -35,7 +35,7 @@ use health::ArchiverHealth;
 use log_writer::LogWriter;
 
 /// The archiver exits after failing for this long, so that its termination message reports the cause.
-const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_FAILURE_DURATION: Duration = Duration::from_secs(60);
 /// The delay before reconnecting to etcd.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// The interval at which an idle cluster gets an empty log file, which records that nothing was written.
@@ -58,7 +58,7 @@ pub(super) async fn run_archiver(
 ) -> Result<(), ArchiverError> {
     let recipients = Recipients::parse(&job.recipients)?;
     let folder = job.cluster.directory(job.store.prefix());
-    let store = open_with_retry_timeout(&job.store, &folder, context, GIVE_UP_TIMEOUT).await?;
+    let store = open_with_retry_timeout(&job.store, &folder, context, MAX_FAILURE_DURATION).await?;
     let tls = context.tls_client()?;
     let health = ArchiverHealth::new(Duration::from_secs(job.interval));
     if let Some(address) = job.http_address {
@@ -93,7 +93,7 @@ pub(super) async fn run_archiver(
         archiver.flush_pending_writes().await?;
         archiver.report_restorable();
         // The linearizable read happens only once per interval.
-        if archiver.confirmed.elapsed() > GIVE_UP_TIMEOUT + Duration::from_secs(job.interval) {
+        if archiver.confirmed.elapsed() > MAX_FAILURE_DURATION + Duration::from_secs(job.interval) {
             return Err(match archiver.writer {
                 Some(writer) => ArchiverError::Lost { until: writer.stored_until(), why: lost },
                 None => ArchiverError::Unreached(lost),

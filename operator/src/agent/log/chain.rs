@@ -24,7 +24,7 @@ pub(in super::super) fn build_chain(files: &[LogFileEntry], after: i64, to: i64)
         let (span, _) = file;
         if span.first > last + 1 {
             // Of the files that continue from `last`, take the one that reaches furthest.
-            last = push_file(&mut found, best.take(), last);
+            last = extend_chain(&mut found, best.take(), last);
         }
         if last >= to {
             return LogChain { files: found, last: to };
@@ -36,11 +36,11 @@ pub(in super::super) fn build_chain(files: &[LogFileEntry], after: i64, to: i64)
             best = Some(file);
         }
     }
-    last = push_file(&mut found, best, last);
+    last = extend_chain(&mut found, best, last);
     LogChain { files: found, last: last.min(to) }
 }
 
-fn push_file(found: &mut Vec<LogFileEntry>, file: Option<&LogFileEntry>, last: i64) -> i64 {
+fn extend_chain(found: &mut Vec<LogFileEntry>, file: Option<&LogFileEntry>, last: i64) -> i64 {
     let Some(file) = file else { return last };
     found.push(file.clone());
     file.0.last

@@ -18,7 +18,7 @@ use libc::c_long;
 thread_local! {
     static ENTROPY: Cell<Option<u64>> = const { Cell::new(None) };
     static NOW: Cell<Option<Duration>> = const { Cell::new(None) };
-    static DRAWS: Cell<u64> = const { Cell::new(0) };
+    static GETRANDOM_CALLS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Makes this thread derive its entropy from `seed`, and sets its clocks to `now`.
@@ -36,11 +36,11 @@ pub(super) fn set_now(now: Duration) {
 
 /// Returns the number of `getrandom` calls on this thread since [`enable_on_thread`].
 pub(super) fn getrandom_calls() -> u64 {
-    DRAWS.get()
+    GETRANDOM_CALLS.get()
 }
 
 /// Reads the kernel's monotonic clock, even on a simulation thread.
-pub(super) fn kernel_monotonic() -> Duration {
+pub(super) fn read_kernel_clock() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the pointer refers to a live `timespec`, which is all that the kernel writes.
     unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
@@ -84,7 +84,7 @@ pub(super) unsafe extern "C" fn getrandom(
         }
     }
     ENTROPY.set(Some(state));
-    DRAWS.set(DRAWS.get() + 1);
+    GETRANDOM_CALLS.set(GETRANDOM_CALLS.get() + 1);
     length.cast_signed()
 }
 

@@ -105,7 +105,7 @@ pub fn prepare_process() -> Result<(), NotDeterministic> {
 /// Returns the kernel's monotonic time, even inside a simulation. Use it only to report how long a run took.
 #[must_use]
 pub fn wall_time() -> Duration {
-    interpose::kernel_monotonic()
+    interpose::read_kernel_clock()
 }
 
 /// Runs `body` in a deterministic simulation with the default options.

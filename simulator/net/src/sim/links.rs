@@ -17,7 +17,7 @@ use super::{in_flight::is_pure_ack, retransmission::RetransmitTimers};
 
 /// Whether the packet is a pure ACK, which has no latency. Half of all packets are ACKs and only the kernel sees them,
 /// so delaying them would be wasted work.
-fn is_instant(packet: &Packet) -> bool {
+fn has_no_latency(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if is_pure_ack(segment))
 }
 
@@ -81,7 +81,7 @@ impl Links {
         if let Some(at) = self.retransmission.stalled_until(&packet) {
             return self.schedule_arrival(at, packet);
         }
-        if is_instant(&packet) {
+        if has_no_latency(&packet) {
             return self.schedule_arrival(now, packet);
         }
         let extra_latency = self.extra_latency.get(&direction).copied().unwrap_or_default();

@@ -39,7 +39,7 @@ impl RetransmitTimers {
         }
         let first = if segment.flags.syn { INITIAL_SYN_RTO } else { MIN_RTO };
         let end = sender_connection(packet, segment);
-        Some(*self.0.entry(end).or_insert_with(|| next_attempt(lost, first, now)))
+        Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(lost, first, now)))
     }
 
     /// Returns the time until which `packet` must wait, if its connection is waiting to retransmit.
@@ -72,7 +72,7 @@ impl RetransmitTimers {
     }
 }
 
-fn next_attempt(lost: Instant, first: Duration, now: Instant) -> Instant {
+fn next_retransmit_time(lost: Instant, first: Duration, now: Instant) -> Instant {
     let (mut at, mut pause) = (lost + first, first);
     while at < now {
         pause = (pause * 2).min(MAX_RTO);
@@ -90,7 +90,7 @@ mod tests {
         let lost = Instant::now();
         let after = |cut| {
             let healed = lost + Duration::from_secs(cut);
-            (next_attempt(lost, MIN_RTO, healed) - healed).as_secs()
+            (next_retransmit_time(lost, MIN_RTO, healed) - healed).as_secs()
         };
         // Real etcd reconnected 14 s after the end of a 40 s partition.
         assert_eq!([5, 12, 40, 60, 900].map(after), [1, 0, 11, 42, 24]);
