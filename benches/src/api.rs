@@ -12,7 +12,6 @@ pub struct BenchApiServer {
 }
 
 impl BenchApiServer {
-    /// Creates a server with `count` pods in the namespace `default`.
     #[must_use]
     pub fn with_pods(count: u16) -> Self {
         let now = Timestamp::UNIX_EPOCH;

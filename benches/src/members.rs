@@ -16,7 +16,6 @@ use tower::{
     util::{BoxCloneSyncService, MapErr},
 };
 
-/// The running members of one simulated etcd cluster.
 pub struct SimulatedCluster {
     net: Arc<dyn Net>,
     client: HostId,

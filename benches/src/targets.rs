@@ -22,7 +22,6 @@ use crate::{
 /// The number of generated fault scenarios to run for the throughput measurement.
 const SCENARIO_COUNT: usize = 60;
 
-/// A performance target and its measured value.
 #[derive(Debug, Serialize)]
 struct TargetResult {
     what: &'static str,

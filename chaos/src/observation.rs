@@ -73,7 +73,6 @@ pub struct BackupContent {
     pub cluster: String,
     /// The backup contains every write up to this etcd revision.
     pub revision: i64,
-    /// SHA-256 of the database.
     pub sha256: String,
     /// Whether the backup exists in the store. `None` if the store cannot be inspected.
     pub is_stored: Option<bool>,
@@ -95,7 +94,6 @@ pub struct ObservedCluster {
     pub memory_limit: Option<String>,
     /// The desired volume size of each member, as a Kubernetes quantity.
     pub volume_size: Option<String>,
-    /// The spec generation that the status describes.
     pub observed_generation: Option<i64>,
     /// The number of ready members according to the status.
     pub ready: u32,
@@ -183,7 +181,6 @@ pub struct MemberStatus {
     pub list: Option<MemberList>,
 }
 
-/// An etcd member list, as returned by one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberList {
     /// Whether a linearizable read on the same member preceded the request, so that the list is not stale.

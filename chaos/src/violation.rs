@@ -4,7 +4,6 @@ use std::{fmt, time::Duration};
 
 use serde::Serialize;
 
-/// A violation of a safety invariant, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
     pub invariant: &'static str,

@@ -42,9 +42,7 @@ pub enum ModelAction {
 /// A plan and the resulting status, in the model's types.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// The desired replica count of the StatefulSet.
     pub replicas: Option<u8>,
-    /// Every member's configuration file.
     pub files: Option<[File; MAX_MEMBERS]>,
     pub act: Option<ModelAction>,
     /// The number of initial members whose volumes are to be seeded.

@@ -15,7 +15,6 @@ use crate::{
 };
 
 impl World {
-    /// Whether the etcd process at this ordinal is running.
     pub fn is_running(&self, slot: usize) -> bool {
         self.kube.slots[slot].pod == Pod::Running
     }

@@ -12,7 +12,6 @@ use crate::world::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PackedWorld([u64; MAX_MEMBERS + 1]);
 
-/// Appends bit fields to a `u64`.
 pub(crate) struct BitWriter {
     word: u64,
     used: u32,

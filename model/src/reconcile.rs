@@ -40,7 +40,6 @@ pub struct ReconcilePass {
 }
 
 impl ReconcilePass {
-    /// Returns a pass without faults.
     #[must_use]
     pub fn fault_free(age: StateAge) -> Self {
         Self { age, unreachable: None, end: PassOutcome::Whole }

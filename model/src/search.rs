@@ -15,7 +15,6 @@ use crate::{
     world::{MAX_MEMBERS, RemainingBudget, World},
 };
 
-/// The limits of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchBounds {
     /// The largest cluster size. Every initial size up to it is searched.
@@ -41,7 +40,6 @@ pub struct SearchProgress {
     pub pictures: usize,
 }
 
-/// The result of a search.
 #[derive(Clone, Debug)]
 pub struct SearchReport {
     pub progress: SearchProgress,

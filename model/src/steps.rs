@@ -92,7 +92,6 @@ pub fn visit_environment_steps(
     }
 }
 
-/// Commits the pending membership change.
 pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     let mut next = World { pending: None, ..*world };
     next.apply_change(change);

@@ -25,7 +25,6 @@ use crate::{
     },
 };
 
-/// The etcd cluster ID of every modelled cluster.
 const CLUSTER_ID: u64 = 0xc;
 const VOLUME_SIZE: &str = "1Gi";
 

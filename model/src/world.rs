@@ -28,7 +28,7 @@ macro_rules! states {
 }
 
 states! {
-    /// The role in etcd's membership of the member at an ordinal.
+    /// Each ordinal's role in the etcd cluster.
     Role { None, Learner, Voter }
 }
 
@@ -89,7 +89,6 @@ states! {
 }
 
 states! {
-    /// A member's configuration file.
     File {
         None,
         New,

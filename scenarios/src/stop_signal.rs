@@ -52,7 +52,6 @@ impl fmt::Display for StopSignal {
     }
 }
 
-/// Returns the first stop signal that this process received, if any.
 #[must_use]
 pub fn received() -> Option<StopSignal> {
     let number = FIRST_SIGNAL.load(Ordering::Relaxed);

@@ -68,7 +68,6 @@ impl Expression {
         self.eval_bool_with(&[("object", object)])
     }
 
-    /// Whether `pod` belongs to the cluster called `name`.
     pub fn selects_pod(&self, pod: &Value, name: &str) -> bool {
         self.eval_bool_with(&[("pod", pod), ("name", &name.into())]) == Some(true)
     }

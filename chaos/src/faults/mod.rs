@@ -193,7 +193,6 @@ impl Fault {
         self.definition.name()
     }
 
-    /// Returns the targeted member, if this kind of fault has one.
     #[must_use]
     pub fn target(&self) -> Option<FaultTarget> {
         self.definition.has_placeholder("<member>").then_some(self.target)

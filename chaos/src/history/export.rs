@@ -23,7 +23,6 @@ pub struct HistoryHeader {
 }
 
 impl HistoryHeader {
-    /// A header in the current format.
     #[must_use]
     pub fn new(scenario: &str, seed: u64, history: usize) -> Self {
         Self { format: FORMAT_VERSION, scenario: scenario.to_owned(), seed, history }

@@ -122,7 +122,6 @@ impl History {
         puts.chain(reads).chain(self.shared.iter().cloned()).collect()
     }
 
-    /// Returns the highest revision that any client has received.
     #[must_use]
     pub fn highest_revision(&self) -> i64 {
         let puts = self.acknowledged().map(|(_, revision)| revision);

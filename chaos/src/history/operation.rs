@@ -65,7 +65,6 @@ pub enum Response {
 }
 
 impl Request {
-    /// Returns the value that the request writes if it succeeds.
     pub(crate) fn written_value(&self) -> Option<&str> {
         match self {
             Self::Put { value } | Self::Swap { value, .. } | Self::CompareAndSwap { value, .. } => {

@@ -6,7 +6,6 @@
 use super::Invariant;
 use crate::{Observation, targeting::DamageKind};
 
-/// The reason of the `BackedUp` condition after a failed drill.
 const DRILL_FAILED_REASON: &str = "DrillFailed";
 
 pub struct DrillsPass;

@@ -21,7 +21,6 @@ struct ServingCluster {
     uid: String,
     /// The time at which the cluster was first observed.
     since: Duration,
-    /// The etcd cluster ID.
     cluster: u64,
     /// The highest observed revision. It is 1 before anything is written.
     revision: i64,
@@ -71,7 +70,6 @@ mod tests {
     use super::*;
     use crate::observation::example::{observation_at, voter};
 
-    /// Returns an observation of a cluster with this UID and revision.
     fn serving_observation(at: u64, uid: &str, revision: i64) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
         observed.resource.as_mut().expect("there").uid = uid.to_owned();

@@ -4,7 +4,6 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
-/// The result of searching for one planted bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct BugScore {
     pub name: &'static str,

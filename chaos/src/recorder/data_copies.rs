@@ -243,7 +243,6 @@ fn volume_claim_name(volume: &Value) -> &str {
     volume["spec"]["claimRef"]["name"].as_str().unwrap_or_default()
 }
 
-/// Whether a node satisfies the `In` expressions of a node selector term.
 fn node_matches_term(node: &Value, term: &Value) -> bool {
     let mut expressions = term["matchExpressions"].as_array().into_iter().flatten();
     expressions.all(|it| {

@@ -24,7 +24,6 @@ pub enum OperatorCall {
     /// A write to the members' ConfigMap.
     ConfigWrite,
     StatefulSetWrite,
-    /// A write to the EtcdCluster status.
     StatusWrite,
     Deletion,
 }

@@ -45,7 +45,6 @@ pub enum TargetRole {
 impl TargetRole {
     pub const ALL: [Self; 4] = [Self::Leader, Self::Follower, Self::Learner, Self::Majority];
 
-    /// Returns the target that selects this role, without a fallback.
     #[must_use]
     pub fn exact_target(self) -> FaultTarget {
         match self {

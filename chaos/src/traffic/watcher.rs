@@ -55,7 +55,6 @@ impl Watcher {
         Self { _stop: stop, received }
     }
 
-    /// Locks and returns the writes received so far.
     pub fn received_writes(&self) -> MutexGuard<'_, ReceivedWrites> {
         self.received.lock()
     }

@@ -81,12 +81,10 @@ impl ActiveFault {
         Ok(())
     }
 
-    /// Returns the simulated Kubernetes, or an error if the world has none.
     pub fn kubernetes(&self) -> Result<&Kubernetes, WorldOperationError> {
         self.world.kubernetes().ok_or_else(|| unsupported_error(""))
     }
 
-    /// Returns the simulated pods, or an error if the world has none.
     pub fn pods(&self) -> Result<&SimPods, WorldOperationError> {
         self.world.pods().ok_or_else(|| unsupported_error(""))
     }

@@ -64,7 +64,6 @@ pub trait World: Send + Sync {
         Seed(0)
     }
 
-    /// Returns a Kubernetes client that acts as the user.
     fn kube(&self) -> kube::Client;
 
     /// Connects to etcd from the user's machine. `host` is an address, or a name that pods can resolve.

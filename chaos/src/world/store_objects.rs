@@ -15,7 +15,6 @@ use super::SimPods;
 /// A snapshot, manifest or log file in a backup store, with its content so that it can be restored after removal.
 #[derive(Clone)]
 pub struct StoreObject {
-    /// The object's path in the store.
     pub key: String,
     content: Bytes,
     modified: Timestamp,

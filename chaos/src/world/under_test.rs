@@ -13,7 +13,6 @@ pub const OPERATOR_RESTART_DELAY: Duration = Duration::from_secs(1);
 pub trait OperatorUnderTest: Send + Sync {
     fn host(&self) -> HostId;
 
-    /// Returns the hosts of all operator replicas.
     fn hosts(&self) -> Vec<HostId> {
         vec![self.host()]
     }
@@ -39,7 +38,6 @@ pub trait OperatorUnderTest: Send + Sync {
     }
 }
 
-/// An operator that runs as a separate process.
 pub trait ExternalOperator {
     /// Returns the operator's most recent output lines, across restarts.
     fn last_lines(&self) -> Vec<String>;

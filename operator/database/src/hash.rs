@@ -55,7 +55,6 @@ impl KeyHasher {
     }
 }
 
-/// Computes the `HashKV` result of a database.
 pub async fn hash_kv(database: &Database) -> Result<KeyHash, ReadError> {
     hash_kv_with_limit(database, MAX_KEYS_IN_MEMORY).await
 }

@@ -13,7 +13,6 @@ pub(super) const BRANCH_PAGE_FLAG: u16 = 1;
 pub(super) const LEAF_PAGE_FLAG: u16 = 2;
 pub(super) const META_PAGE_FLAG: u16 = 4;
 
-/// Leaf element flag for a value that is a bucket.
 pub(super) const BUCKET_LEAF_FLAG: u32 = 1;
 
 const MAGIC: u32 = 0xED0C_DAED;
@@ -23,10 +22,8 @@ const NO_FREE_LIST: u64 = u64::MAX;
 /// Size in bytes of a meta record, including its checksum.
 pub(super) const META_SIZE: usize = 64;
 
-/// An error from reading a database file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The object store failed to read the file.
     #[error("failed to read the database")]
     File(#[from] object_store::Error),
     /// The file has no valid bbolt meta page.
@@ -69,7 +66,6 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Returns the number of overflow pages that follow the page with this header.
     pub(super) fn overflow_count(head: &[u8]) -> u64 {
         u32_at(head, 12).map_or(0, u64::from)
     }

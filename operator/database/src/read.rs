@@ -82,7 +82,6 @@ impl Database {
         Ok(found)
     }
 
-    /// Returns a cursor over the rows of a bucket.
     pub async fn rows(&self, bucket: &Bucket) -> Result<RowCursor<'_>, ReadError> {
         let page = match bucket.page {
             0 => Page::new(0, bucket.inline.clone())?,

@@ -60,7 +60,6 @@ pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, B
     + Sync
     + 'a;
 
-/// An error from rewriting a database.
 #[derive(Debug, thiserror::Error)]
 pub enum RewriteError {
     /// The source database cannot be read.
@@ -88,7 +87,6 @@ pub enum RewriteError {
     Write(#[source] object_store::Error),
 }
 
-/// The result of a successful rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RewriteOutcome {
     /// The revision at which a cluster restored from the file starts.

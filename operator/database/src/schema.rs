@@ -11,7 +11,6 @@ use crate::{Database, ReadError, Row};
 pub const KEY_BUCKET: &str = "key";
 /// Name of the bucket that stores etcd's metadata, such as the compaction revisions.
 pub const META_BUCKET: &str = "meta";
-/// Name of the bucket that stores leases by ID.
 pub const LEASE_BUCKET: &str = "lease";
 /// Name of the bucket that stores the authentication settings.
 pub const AUTH_BUCKET: &str = "auth";
@@ -25,7 +24,6 @@ pub const CLUSTER_BUCKET: &str = "cluster";
 /// Key in the `cluster` bucket for the cluster version, which is the lowest minor release among the members.
 pub const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 
-/// Key in the `auth` bucket for whether authentication is enabled.
 pub const AUTH_ENABLED_KEY: &str = "authEnabled";
 
 /// The key of a row in the `key` bucket: an MVCC revision and a tombstone marker.
@@ -86,7 +84,6 @@ impl KeyAndLease {
 pub struct KeyValue {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The revision at which the key was last created.
     #[prost(int64, tag = "2")]
     pub create_revision: i64,
     /// The revision at which this version was written.
@@ -138,7 +135,6 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// Encodes the lease as a row of the `lease` bucket.
     #[must_use]
     pub fn to_row(&self) -> Row {
         Row { key: self.id.to_be_bytes().to_vec().into(), value: self.encode_to_vec().into() }

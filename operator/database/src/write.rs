@@ -14,7 +14,6 @@ use crate::pages::{
 
 /// The page size in bytes for new files.
 pub const DEFAULT_PAGE_SIZE: u32 = 4096;
-/// Minimum number of children of a branch page.
 const MIN_BRANCH_CHILDREN: usize = 2;
 
 /// Packs sorted rows into bbolt pages.

@@ -18,7 +18,6 @@ use crate::{
 /// Approvals that cannot lose writes. All others need confirmation.
 const LOSSLESS_APPROVALS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
-/// An approval that the operator is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApprovalRequest {
     /// The approval's name on the command line, such as `recover-quorum`: the annotation key without its prefix.
@@ -30,7 +29,6 @@ pub struct ApprovalRequest {
     value: Option<String>,
 }
 
-/// Returns the approvals that the operator is waiting for.
 #[must_use]
 pub fn pending_approvals(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     if status.pending_approvals.is_empty() {

@@ -35,7 +35,6 @@ use serde_json::json;
 /// Label selector for member pods and their related objects.
 const MEMBER_SELECTOR: &str = "app.kubernetes.io/name=etcd";
 
-/// An error from a plugin command.
 #[derive(Debug, thiserror::Error)]
 pub enum PluginError {
     /// The EtcdCluster does not exist.
@@ -44,7 +43,6 @@ pub enum PluginError {
          namespace"
     )]
     NoSuchCluster { namespace: String, name: String },
-    /// A Kubernetes API request failed.
     #[error("failed to {what}")]
     Kubernetes {
         /// The failed operation, phrased to follow "failed to".
@@ -87,7 +85,6 @@ pub fn print_to_stderr(line: &str) {
 pub struct Session {
     /// The Kubernetes client, the etcd dialer and the clock.
     pub backend: Backend,
-    /// DNS domain of the Kubernetes cluster.
     pub domain: String,
     /// The namespace from `--namespace`, or else from the kubeconfig context.
     pub namespace: String,

@@ -41,11 +41,9 @@ pub enum CatalogError {
     },
 }
 
-/// A backup in a store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredBackup {
     pub manifest: Manifest,
-    /// The path of the manifest in the store.
     pub(super) file: Path,
 }
 
@@ -96,7 +94,6 @@ pub(super) async fn list_cluster_files(
     Ok(found)
 }
 
-/// The files that a store has for one cluster UID.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterFiles {
     /// The manifests of the full backups, newest first.

@@ -30,7 +30,6 @@ use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 /// at least every five minutes, so a longer gap may hide writes.
 const MAX_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
-/// The criteria for selecting a backup to restore.
 #[derive(Clone, Copy)]
 pub(super) struct BackupQuery<'a> {
     /// Name of a backup, or `latest`.

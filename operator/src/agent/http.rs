@@ -49,7 +49,6 @@ const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// If the store has never responded and DNS lookups have failed for this long, the host name is assumed to be wrong.
 const DNS_FAILURE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Builds an HTTP client with timeouts on top of `connector`.
 #[must_use]
 pub fn http_client<C>(connector: C) -> HttpClient
 where

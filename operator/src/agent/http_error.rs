@@ -10,7 +10,6 @@ pub enum HttpClientError {
     /// The rustls configuration could not be built.
     #[error("failed to configure TLS")]
     Tls(#[from] rustls::Error),
-    /// A proxy environment variable is invalid.
     #[error(transparent)]
     Proxy(#[from] InvalidProxy),
     /// `ca.crt` in the store's Secret exists but cannot be read.

@@ -21,7 +21,6 @@ pub(super) const PACKED_FORMAT_VERSION: u32 = 2;
 /// The snapshot file suffixes: plain, compressed, encrypted, and both.
 const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];
 
-/// Returns the file suffix of a snapshot with this compression and encryption.
 pub(super) fn snapshot_suffix(compressed: bool, recipients: &[String]) -> &'static str {
     SNAPSHOT_SUFFIXES[usize::from(compressed) + 2 * usize::from(!recipients.is_empty())]
 }
@@ -85,7 +84,6 @@ impl fmt::Display for ClusterPath {
 }
 
 impl ClusterPath {
-    /// Returns the cluster's directory in a store with this `prefix`.
     pub(super) fn directory(&self, prefix: &str) -> Path {
         let part = |part| PathPart::parse(part).unwrap_or_else(|_| PathPart::from(part));
         self.path_segments(prefix).map(part).collect()
@@ -106,7 +104,6 @@ impl ClusterPath {
     }
 }
 
-/// Returns `file` with `suffix` replaced by `other`.
 pub(super) fn replace_suffix(file: &Path, suffix: &str, other: &str) -> Path {
     let stem = file.as_ref().strip_suffix(suffix);
     let path = Path::parse(format!("{}{other}", stem.unwrap_or(file.as_ref())));

@@ -55,7 +55,6 @@ pub(crate) const CLIENT_KEY_ENV_VAR: &str = "ETCD_KEY";
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
-    /// The manifest format version.
     pub format: u32,
     pub name: String,
     /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
@@ -83,7 +82,6 @@ pub struct Manifest {
     /// The cluster ID and the number of quorum recoveries. Earlier releases recorded it only with continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
-    /// Path of the snapshot in the store.
     pub path: String,
     /// Whether the snapshot is compressed with zstd.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -123,7 +121,6 @@ impl From<AgentOutcome> for SuccessMessage {
     }
 }
 
-/// The state of the data that a restore has produced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RestoredState {
     pub(crate) revision: i64,

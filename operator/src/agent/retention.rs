@@ -8,7 +8,6 @@ use jiff::{Timestamp, civil::ISOWeekDate, tz::TimeZone};
 
 use crate::api::Keep;
 
-/// The timestamps of the backups that the retention policy keeps.
 pub type RetainedBackups = BTreeSet<Timestamp>;
 
 /// Applies the retention policy to backups taken at `times`. Keeps the most recent ones, plus the last one of each

@@ -29,7 +29,6 @@ pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 const MIN_PART_BYTES: u64 = 8 << 20;
 /// The maximum number of parts per upload. Stores allow 10,000, and some require equal sizes.
 const MAX_UPLOAD_PARTS: u64 = 9_000;
-/// The number of parts that are uploaded concurrently.
 const MAX_CONCURRENT_PARTS: usize = 3;
 
 /// An error while downloading or verifying a snapshot.
@@ -48,7 +47,6 @@ pub enum SnapshotError {
     Staging(#[source] object_store::Error),
 }
 
-/// The size and checksum of a complete, verified snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct VerifiedSnapshot {
     pub(super) size: u64,

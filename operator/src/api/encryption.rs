@@ -8,9 +8,7 @@ use serde_json::Value;
 
 use super::input::is_similar_name;
 
-/// The prefix of every `age` secret key.
 pub(crate) const SECRET_KEY_PREFIX: &str = "AGE-SECRET-KEY-";
-/// The file name suffix of an encrypted file.
 pub(crate) const ENCRYPTED_SUFFIX: &str = ".age";
 /// The maximum number of recipients. They are listed in the agent's termination message, whose size is limited.
 const MAX_RECIPIENTS: usize = 16;

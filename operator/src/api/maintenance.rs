@@ -38,7 +38,6 @@ pub struct MaintenanceWindow {
     pub time_zone: Option<String>,
 }
 
-/// An invalid field of a maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidWindow {
     #[error("schedule is {0:?}: use a five-field cron expression, such as 0 2 * * 6")]

@@ -4,7 +4,5 @@
 pub const DATA_MOUNT: &str = "/var/lib/etcd";
 /// Mount path of the members' configuration files.
 pub const CONFIG_MOUNT: &str = "/etc/etcd";
-/// Mount path of the members' certificate.
 pub const TLS_MOUNT: &str = "/etc/etcd-tls";
-/// Mount path of the CA bundle that members trust.
 pub const CA_BUNDLE_MOUNT: &str = "/etc/etcd-authorities";

@@ -9,10 +9,8 @@ use jiff::Timestamp;
 /// Precedes a restore target where an EtcdBackup name is otherwise expected. Object names cannot contain it.
 pub(crate) const TARGET_PREFIX: char = '@';
 
-/// The target of a point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget {
-    /// Restore all writes up to this etcd revision.
     Revision(i64),
     /// Restore all writes up to this time.
     Time(Timestamp),

@@ -15,7 +15,6 @@ use super::{
 /// The annotation that keeps Argo CD from deleting PVCs.
 const ARGO_SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 
-/// Validation errors, each naming its field.
 pub(super) type ValidationErrors = Vec<String>;
 
 impl EtcdClusterSpec {

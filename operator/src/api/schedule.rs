@@ -38,7 +38,6 @@ impl Schedule {
         self.next_after(Timestamp::UNIX_EPOCH).is_none()
     }
 
-    /// Returns the last occurrence at or before `time`.
     #[must_use]
     pub fn last_at_or_before(&self, time: Timestamp) -> Option<Timestamp> {
         let found = self.0.find_previous_occurrence(&to_chrono(time)?, true).ok()?;

@@ -2,7 +2,6 @@
 
 use std::borrow::Borrow;
 
-/// An invalid field in a spec.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct SpecError {
     /// The path of the field, or of an object that contains it, such as `spec.backup`.
@@ -12,7 +11,6 @@ pub(crate) struct SpecError {
 }
 
 impl SpecError {
-    /// One error at `path` for each message.
     pub(super) fn from_messages(
         path: &str,
         messages: impl IntoIterator<Item = String>,

@@ -189,7 +189,6 @@ impl EtcdVersion {
         }
     }
 
-    /// Whether this version belongs to a newer minor release than `other`.
     #[must_use]
     pub fn is_later_minor_than(self, other: Self) -> bool {
         (self.major, self.minor) > (other.major, other.minor)
@@ -216,7 +215,6 @@ impl EtcdVersion {
         self.minor_release().map_or(0, |release| release.min_previous_patch)
     }
 
-    /// Whether the operator supports this minor release.
     #[must_use]
     pub fn is_supported(self) -> bool {
         self.minor_release().is_some()
@@ -266,7 +264,6 @@ impl EtcdVersion {
         self >= Self { major: 3, minor: 5, patch: 10 }
     }
 
-    /// Returns a warning about this version for the user, if there is one.
     #[must_use]
     pub fn known_issue_warning(self) -> Option<&'static str> {
         let (first, last) = HIGH_MEMORY_VERSIONS;

@@ -1,7 +1,7 @@
-//! Detects an EtcdBackup that refers to data from before its cluster existed.
+//! Detects EtcdBackups that were copied, by hand or with their namespace. A copy does not request a new backup.
 //!
-//! If its name, annotations or labels point to an earlier time or another cluster, the object was copied, by hand or
-//! with its namespace, and does not request a new backup. This module does not check that the store has the data.
+//! A copy's name, annotations or labels point to another cluster, or to a time before this cluster existed.
+//! This module does not check that the store has the data.
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
@@ -48,7 +48,6 @@ pub(crate) fn predates_cluster(
     time.is_some_and(|time| time < since)
 }
 
-/// Parses the timestamp in the name of a scheduled backup.
 fn parse_time_from_name(name: &str, cluster: &str) -> Option<Timestamp> {
     let stamp = name.strip_prefix(cluster)?.strip_prefix('-')?;
     let time = DateTime::strptime("%Y%m%d-%H%M", stamp).ok()?;

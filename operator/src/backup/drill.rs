@@ -17,7 +17,6 @@ const DRILL_ERROR_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// The maximum duration of a drill of any size. Pods that download a backup are terminated by then.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
-/// The next action for a restore drill.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DrillStep {
     /// Do nothing for now.

@@ -107,7 +107,6 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<Verdict>
     })
 }
 
-/// Computes `status.backup`.
 #[must_use]
 pub fn backup_status(backups: &BackupsView) -> BackupStatus {
     let latest = backups.latest.clone().unwrap_or_default();

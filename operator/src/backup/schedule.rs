@@ -8,7 +8,6 @@ use crate::observe::BackupsView;
 /// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
 pub(crate) const SCHEDULED_ANNOTATION: &str = "etcd.etcd.io/scheduled";
 
-/// A scheduled backup that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueBackup {
     /// Name of the EtcdBackup. It is deterministic, so two operators cannot create duplicates.

@@ -59,7 +59,6 @@ impl Defaults {
         if self == Self::Joined { 1 } else { MAX_LEARNERS }
     }
 
-    /// Returns advice for the user on how to raise the database quota.
     #[must_use]
     pub fn raise_quota_advice(self) -> &'static str {
         match self {

@@ -36,7 +36,6 @@ pub struct Desired {
     pub storage_class: Option<String>,
     /// Whether volumes are kept or deleted when the cluster is deleted.
     pub retention: RetentionPolicy,
-    /// Compute resources of each member.
     pub resources: ResourceRequirements,
     pub options: EtcdOptions,
     /// The defaults for etcd options that the spec omits.
@@ -52,7 +51,6 @@ pub struct Desired {
     pub fenced: Vec<String>,
     /// Client TLS settings, or `None` if TLS is disabled.
     pub tls: Option<DesiredTls>,
-    /// The listeners that members open for peer traffic.
     pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that members trust, if they use TLS.
     pub accepted: Option<String>,
@@ -151,7 +149,6 @@ pub struct DesiredTls {
     pub kept: Option<String>,
 }
 
-/// The listeners that a member opens for peer traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerListeners {
     /// Plaintext only.

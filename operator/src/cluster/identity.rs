@@ -21,7 +21,6 @@ pub const SECURE_PEER_PORT: u16 = 2382;
 /// Port for probes and metrics, never encrypted, never blocked by a stuck gRPC server.
 pub const METRICS_PORT: u16 = 2381;
 
-/// The default DNS domain of a Kubernetes cluster.
 pub const DEFAULT_DOMAIN: &str = "cluster.local";
 
 /// EtcdCluster annotation that approves recovering from quorum loss by rebuilding the cluster from one surviving
@@ -53,7 +52,6 @@ pub const RESTART_ANNOTATION: &str = "etcd.etcd.io/restart";
 /// Annotation that marks an EtcdCluster as a drill (restore test). The value is the name of the EtcdBackup under test.
 pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 
-/// Label with the UID of the cluster that an object belongs to.
 pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
 
 const MAX_NAME_LENGTH: usize = 45;
@@ -61,13 +59,11 @@ const MAX_NAME_LENGTH: usize = 45;
 /// The values from which a cluster's object names, URLs and etcd IDs are derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterIdentity {
-    /// Name of the EtcdCluster.
     pub name: String,
     pub namespace: String,
     /// The EtcdCluster's UID. Also used as etcd's initial cluster token, which keeps members from joining another
     /// cluster.
     pub uid: String,
-    /// DNS domain of the Kubernetes cluster.
     pub domain: String,
     /// Whether peer traffic uses TLS. Member IDs are derived from the initial peer URLs, so this affects them.
     pub secure_peers: bool,
@@ -175,7 +171,6 @@ impl ClusterIdentity {
         format!("{}-server-tls", self.name)
     }
 
-    /// Name of the Secret with the CA that signs the cluster's certificates.
     #[must_use]
     pub fn ca_secret_name(&self) -> String {
         format!("{}-ca", self.name)
@@ -260,7 +255,6 @@ impl ClusterIdentity {
         [scheme, &self.member_host(ordinal), ":", &port.to_string()].concat()
     }
 
-    /// The client URL that this member advertises.
     #[must_use]
     pub fn client_url(&self, ordinal: u32) -> String {
         format!("http://{}:{CLIENT_PORT}", self.member_host(ordinal))

@@ -82,7 +82,6 @@ pub struct LeaderElectionConfig {
     pub identity: String,
 }
 
-/// The reason why this operator lost leadership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeadershipLost {
     /// `why` is the error of the last attempt.
@@ -103,7 +102,6 @@ pub(crate) struct LeaderElector {
     is_slow: AtomicBool,
 }
 
-/// A Lease that this operator currently holds.
 pub(crate) struct HeldLease {
     object: Object,
     /// The timings in effect at the last successful write of the Lease.
@@ -152,7 +150,6 @@ impl LeaderElector {
         if self.is_slow.load(Ordering::Relaxed) { SLOW_TIMINGS } else { FAST_TIMINGS }
     }
 
-    /// Waits until this operator has acquired the Lease.
     pub(crate) async fn acquire(&self) -> HeldLease {
         let mut seen = None;
         let mut last_failure = String::new();

@@ -73,7 +73,6 @@ use watches::Watches;
 pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
-    /// DNS domain of the Kubernetes cluster.
     pub domain: String,
     /// The maximum interval between reconciles of a healthy cluster. A silent quorum loss, such as from frozen
     /// processes, is detected by the next one: within 15 s including timeouts.
@@ -105,7 +104,6 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Returns one copy of the options for each watched namespace.
     fn split_by_namespace(&self) -> Vec<Self> {
         let names = self.namespace.iter().flat_map(|names| names.split(','));
         let names = names.map(str::trim).filter(|name| !name.is_empty());
@@ -117,7 +115,6 @@ impl Options {
     }
 }
 
-/// An error that keeps the controller from starting.
 #[derive(Debug, thiserror::Error)]
 enum StartupError {
     #[error(

@@ -56,7 +56,6 @@ impl ReconcileState {
     }
 }
 
-/// The inputs and state of one reconcile round for a cluster.
 pub(super) struct ReconcileRound<'a> {
     pub(super) cluster: &'a EtcdCluster,
     pub(super) context: &'a ReconcileContext,

@@ -40,7 +40,6 @@ use crate::{
     resources::backup::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
 };
 
-/// Label selector for the objects that the operator manages.
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
@@ -63,7 +62,6 @@ pub(super) struct Watches {
 pub(super) struct BackupWatches {
     pub(super) backups: WatchStream<EtcdBackup>,
     pub(super) store: Store<EtcdBackup>,
-    /// Changes to backup pods.
     pub(super) pods: WatchStream<Pod>,
     pub(super) pod_store: Store<Pod>,
 }

@@ -28,7 +28,6 @@ impl KeyRange {
         Self { first: key.into(), end: Vec::new() }
     }
 
-    /// Returns the range of all keys with this prefix.
     #[must_use]
     pub fn from_prefix(prefix: &str) -> Self {
         // Keys are never empty, and etcd rejects an empty range start.
@@ -59,13 +58,13 @@ pub enum AccessChange {
     Revoke(String, KeyRange),
     /// Adds a user without a password.
     AddUser(String),
-    /// Deletes a user.
     DeleteUser(String),
     /// Grants a role to a user.
-    GiveRole { user: String, role: String },
-    /// Enables authentication.
+    GiveRole {
+        user: String,
+        role: String,
+    },
     Enable,
-    /// Disables authentication.
     Disable,
 }
 

@@ -30,7 +30,6 @@ pub enum ExitCause {
     /// The member is fenced: its configuration file deliberately prevents it from starting. See
     /// `member_config::with_fence`.
     Fenced,
-    /// The member's volume is full.
     DiskFull,
     /// The member lacks permission to read or write its volume.
     NoAccess,

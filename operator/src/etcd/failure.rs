@@ -22,7 +22,6 @@ pub enum CallFailed {
     /// The membership includes a voter that has never started.
     #[error("etcd rejected the change: a member has not started yet")]
     NotEnoughStarted,
-    /// The learner has not caught up with the leader.
     #[error("etcd rejected the promotion for now: the learner is not in sync with the leader")]
     LearnerNotReady,
     #[error("the member is already a voter")]

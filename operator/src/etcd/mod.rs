@@ -163,7 +163,6 @@ impl Member {
     }
 }
 
-/// A connection to one member.
 #[derive(Clone)]
 pub struct MemberClient {
     client: Client,
@@ -305,7 +304,6 @@ impl MemberClient {
         Ok(added.member().map_or(0, etcd_client::Member::id))
     }
 
-    /// Promotes a learner to a voter.
     pub async fn promote(&self, id: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         quorum_call(client.member_promote(id)).await.map(drop)

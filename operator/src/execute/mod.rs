@@ -68,9 +68,7 @@ pub struct Executor<'a> {
     pub(crate) lease: &'a LeaseGuard,
     /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
     pub agent_image: Option<&'a str>,
-    /// The `imagePullPolicy` of agent pods.
     pub agent_pull_policy: Option<&'a str>,
-    /// Environment variables of agent pods.
     pub agent_variables: &'a BTreeMap<String, String>,
     /// Paths of the fields that were removed from the pod template because they are not in the cluster's spec.
     pub taken_out: OnceCell<Vec<String>>,

@@ -15,10 +15,12 @@ use crate::{
 pub enum Outcome {
     /// The plan had no action.
     Nothing,
-    /// The action succeeded.
     Done(Action),
     /// The action was deferred, for example by an etcd error or a failed precondition, and will be retried.
-    NotNow { action: Action, why: DeferReason },
+    NotNow {
+        action: Action,
+        why: DeferReason,
+    },
 }
 
 /// The reason why an action was deferred.
@@ -109,7 +111,6 @@ impl WriteFailed {
         }
     }
 
-    /// Whether the failed request was for an object of this kind.
     pub(crate) fn is_for_kind(&self, kind: &str) -> bool {
         self.kind == kind
     }

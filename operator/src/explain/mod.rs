@@ -32,7 +32,6 @@ pub enum ExplainFailed {
          namespace"
     )]
     NoSuchCluster { namespace: String, name: String },
-    /// A Kubernetes API request failed.
     #[error("failed to read {what}")]
     Kubernetes { what: String, source: kube::Error },
     /// The spec is invalid, so the operator does not plan for this cluster.
@@ -54,7 +53,6 @@ pub struct Explanation {
     pub cluster: String,
     pub size: u32,
     pub version: String,
-    /// The cluster's `status.phase`.
     pub phase: String,
     /// etcd's cluster ID, if the membership is known.
     #[serde(rename = "clusterID")]
@@ -67,7 +65,6 @@ pub struct Explanation {
     pub gate: Option<QuorumSummary>,
     /// The steps that the operator would take next.
     pub next: Vec<String>,
-    /// The reason why the operator is waiting, if it is.
     pub waiting: Option<WaitReason>,
     /// Name of the planner rule that produced the action or, without an action, the wait.
     #[serde(skip_serializing_if = "Option::is_none")]

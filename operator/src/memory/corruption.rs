@@ -27,7 +27,6 @@ pub enum CorruptionVerdict {
 }
 
 impl CorruptionVerdict {
-    /// Whether the member with this ID was found to be corrupt.
     #[must_use]
     pub fn is_member_corrupt(&self, id: u64) -> bool {
         matches!(self, Self::Of(members) if members.contains(&id))

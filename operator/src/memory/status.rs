@@ -81,7 +81,6 @@ impl ReconcileMemory {
         })
     }
 
-    /// Returns the time since the last status write, if there was one.
     #[must_use]
     pub fn time_since_status_write(&self, cluster: &EtcdCluster) -> Option<Duration> {
         self.with_cluster(cluster, |state| Some(state.status.written_at?.elapsed()))

@@ -54,7 +54,6 @@ pub struct Stores {
     pub policies: Store<Packed<NetworkPolicy>>,
     /// EtcdUsers. Startup does not wait for this cache; users are unknown until it has synced.
     pub users: Store<EtcdUser>,
-    /// The latest backup of each cluster.
     pub latest_backups: LatestBackups,
     /// Notified whenever a cache changes.
     pub changed: Arc<Notify>,
@@ -157,7 +156,6 @@ impl Stores {
         Some(view)
     }
 
-    /// Returns the cluster's log archiver pod.
     pub(crate) fn archiver_pod(&self, identity: &ClusterIdentity) -> Option<ArchiverView> {
         let pod = get_shared(&self.pods, &archiver_pod_name(identity), &identity.namespace)?;
         views::is_owned_by_cluster(&*pod, identity).then(|| ArchiverView::from_pod(&pod))

@@ -22,7 +22,6 @@ use crate::{
 /// Maximum number of pooled connections. Each uses 60 KiB, mostly HTTP/2 buffers; an evicted one costs a new handshake.
 const MAX_POOLED_CONNECTIONS: usize = 64;
 
-/// The address at which a member is reached.
 #[derive(Clone, Copy, Debug)]
 pub enum MemberEndpoint<'a> {
     /// A managed member, reached at its pod's IP address.
@@ -38,7 +37,6 @@ pub enum MemberEndpoint<'a> {
 pub struct ConnectionPool {
     /// Connections keyed by pod UID, or by URL for external members.
     by_pod: Arc<Mutex<BTreeMap<String, PooledConnection>>>,
-    /// The client configuration for members that serve TLS.
     tls: Option<TlsClient>,
     /// Whether the cluster's members may also serve clients without TLS.
     may_be_plain: bool,
@@ -222,7 +220,6 @@ impl ConnectionPool {
         self.lock().remove(&pod.uid);
     }
 
-    /// Drops the connection to the member at this URL.
     pub(super) fn evict_url_connection(&self, url: &str) {
         self.lock().remove(&self.url_key(url));
     }

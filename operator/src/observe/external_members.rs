@@ -58,7 +58,6 @@ pub struct JoinTarget {
 /// The observed state of a running etcd cluster that is to be joined.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct JoinTargetCluster {
-    /// The etcd cluster ID.
     pub id: u64,
     pub members: Vec<Member>,
     /// Status or error of each member, by member ID.

@@ -145,7 +145,6 @@ async fn scrape_metrics<const N: usize>(
 /// Metric for the number of applied Raft entries. After a restart, these are all the entries that the member knows to
 /// be committed.
 const APPLIED_METRIC: &str = "etcd_server_proposals_applied_total";
-/// Metric for the member's current MVCC revision.
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
 /// Metric for the number of Raft snapshots that the member is receiving.
 const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";

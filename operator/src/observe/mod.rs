@@ -164,7 +164,6 @@ pub struct LiveObjects {
     /// The ConfigMap with the members' configuration files.
     pub config_map: Option<ConfigMap>,
     pub stateful_set: Option<StatefulSet>,
-    /// Services by name.
     pub services: BTreeMap<String, Service>,
     pub budget: Option<PodDisruptionBudget>,
     /// The NetworkPolicy: `None` if unknown, `Some(None)` if there is none.
@@ -196,7 +195,6 @@ pub struct PodView {
     /// When the readiness probe, a read that needs the leader, started failing after having succeeded in this run of
     /// the container.
     pub withdrawn: Option<Timestamp>,
-    /// When the etcd container started.
     pub started: Option<Timestamp>,
     /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
     /// not serve clients yet.
@@ -218,14 +216,12 @@ pub struct PodView {
     pub rendering: u32,
     /// The member's client TLS mode. `None` if it does not serve clients over TLS.
     pub tls: Option<TlsMode>,
-    /// The member's peer listeners.
     pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that the member trusts.
     pub accepted: Option<String>,
     /// Whether the member requires TLS although its pod was created without it, because it started with the
     /// configuration for another pod template.
     pub misconfigured: bool,
-    /// Whether the user has requested a restart of the pod.
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
@@ -245,7 +241,6 @@ impl PodView {
     }
 }
 
-/// Details of a container's termination.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContainerExit {
     pub code: i32,
@@ -267,7 +262,6 @@ pub struct ClaimView {
     pub created: Option<Timestamp>,
     pub terminating: bool,
     pub bound: bool,
-    /// The requested storage size.
     pub requested: Option<Quantity>,
     /// The actual capacity of the bound volume.
     pub capacity: Option<Quantity>,
@@ -323,7 +317,6 @@ pub struct StatefulSetView {
     pub uid: String,
     /// The StatefulSet's `resourceVersion`.
     pub revision: String,
-    /// The StatefulSet's `spec.replicas`.
     pub replicas: u32,
     pub terminating: bool,
     /// Hash of the pod template.
@@ -357,7 +350,6 @@ pub enum Membership {
 }
 
 impl Membership {
-    /// The members, if they are known.
     #[must_use]
     pub fn members(&self) -> Option<&[Member]> {
         match self {

@@ -33,7 +33,6 @@ pub struct Packed<K> {
     kind: PhantomData<fn() -> K>,
 }
 
-/// State shared by all objects of one `Packer`.
 #[derive(Debug)]
 struct SharedPackerState {
     /// The compression dictionary: the JSON of the first object packed.

@@ -28,7 +28,6 @@ const WAL_SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 /// The maximum number of characters of a container's last log line that a condition quotes.
 const MAX_CAUSE_LENGTH: usize = 300;
 
-/// The state of a seed pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeedView {
     pub pod: PodView,
@@ -46,7 +45,6 @@ pub struct SeedView {
     pub gone_by: Option<Timestamp>,
 }
 
-/// The cluster's seed pods by ordinal.
 pub(super) fn seed_views<P: Borrow<Pod>>(
     identity: &ClusterIdentity,
     named: impl Fn(&str) -> Option<P>,

@@ -170,7 +170,6 @@ pub async fn find_unowned_pods(
         .await
 }
 
-/// Finds unowned pods with any of these names.
 pub(crate) async fn find_unowned_pods_named(
     kube: &Client,
     identity: &ClusterIdentity,

@@ -187,7 +187,6 @@ pub(super) fn leftover_claim_view(
     ClaimView { owned: !left.owner_references().is_empty(), ..claim_view(left, identity) }
 }
 
-/// Returns the PVC's actual capacity.
 pub(crate) fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }
@@ -208,7 +207,6 @@ pub(super) fn is_owned_by_cluster(object: &impl Resource, identity: &ClusterIden
     is_owned_by(object, &identity.uid)
 }
 
-/// Whether `object` has an owner reference with this UID.
 pub(crate) fn is_owned_by(object: &impl Resource, uid: &str) -> bool {
     object.owner_references().iter().any(|it| it.uid == uid)
 }

@@ -11,48 +11,96 @@ use crate::api::version::EtcdVersion;
 /// A change to the cluster. A plan has at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Add a member as a learner (`MemberAdd`).
-    AddLearner { ordinal: u32 },
-    /// Promote a learner to a voter (`MemberPromote`).
-    Promote { ordinal: u32, id: u64 },
+    AddLearner {
+        ordinal: u32,
+    },
+    Promote {
+        ordinal: u32,
+        id: u64,
+    },
     /// Transfer leadership, so that removing or restarting the leader causes no election. `from` and `to` are ordinals;
     /// `id` is the new leader's.
-    MoveLeader { from: u32, to: u32, id: u64 },
-    /// Remove a member from the cluster (`MemberRemove`).
-    RemoveMember { ordinal: u32, id: u64, why: RemovalReason },
+    MoveLeader {
+        from: u32,
+        to: u32,
+        id: u64,
+    },
+    RemoveMember {
+        ordinal: u32,
+        id: u64,
+        why: RemovalReason,
+    },
     /// Transfer leadership to or from an external member. `id` is the new leader's.
-    PassLeadership { from: String, to: String, id: u64 },
+    PassLeadership {
+        from: String,
+        to: String,
+        id: u64,
+    },
     /// Remove an external member (`MemberRemove`).
-    RemoveOther { id: u64, name: String },
+    RemoveOther {
+        id: u64,
+        name: String,
+    },
     /// Change a member's peer URL to or from TLS (`MemberUpdate`).
-    UpdatePeerUrl { ordinal: u32, id: u64, secure: bool },
+    UpdatePeerUrl {
+        ordinal: u32,
+        id: u64,
+        secure: bool,
+    },
     /// Delete a pod, so that the StatefulSet recreates it.
-    RestartPod { ordinal: u32, uid: String, why: RestartReason },
+    RestartPod {
+        ordinal: u32,
+        uid: String,
+        why: RestartReason,
+    },
     /// Update the image of a non-running pod in place. Recreating the pod would delete its terminating PVC.
-    UpdateImage { ordinal: u32, uid: String },
+    UpdateImage {
+        ordinal: u32,
+        uid: String,
+    },
     /// Annotate a pod, so that the kubelet syncs it again immediately.
-    WakeKubelet { ordinal: u32, uid: String },
+    WakeKubelet {
+        ordinal: u32,
+        uid: String,
+    },
     /// Expand a member's PVC.
-    GrowVolume { ordinal: u32, uid: String, size: String },
+    GrowVolume {
+        ordinal: u32,
+        uid: String,
+        size: String,
+    },
     /// Retain the PersistentVolume of a member that a recovery or restore leaves behind, so that it outlives its PVC.
-    KeepVolume { ordinal: u32, uid: String, volume: String },
+    KeepVolume {
+        ordinal: u32,
+        uid: String,
+        volume: String,
+    },
     /// Disarm a `CORRUPT` alarm (`AlarmDeactivate`) once the corrupt member is gone. etcd rejects writes until then.
-    DisarmAlarm { id: u64 },
+    DisarmAlarm {
+        id: u64,
+    },
     /// Defragment a member's database to release its free space (`Defragment`).
-    Defragment { ordinal: u32, id: u64 },
+    Defragment {
+        ordinal: u32,
+        id: u64,
+    },
     /// Disarm a `NOSPACE` alarm (`AlarmDeactivate`) once the database is below its quota. etcd rejects writes until
     /// then.
-    DisarmSpaceAlarm { id: u64 },
+    DisarmSpaceAlarm {
+        id: u64,
+    },
     /// Have etcd convert its databases to the format of an earlier minor release (`Downgrade`). The patch
     /// number of `to` is ignored.
-    EnableDowngrade { to: EtcdVersion },
-    /// Cancel a downgrade that was enabled.
+    EnableDowngrade {
+        to: EtcdVersion,
+    },
     CancelDowngrade,
-    /// Delete the PVC of a removed member.
-    DeleteClaim { ordinal: u32, uid: String },
+    DeleteClaim {
+        ordinal: u32,
+        uid: String,
+    },
 }
 
-/// Why a pod is restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestartReason {
     /// The pod was created from an outdated template.

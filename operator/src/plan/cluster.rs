@@ -48,7 +48,6 @@ impl<'a> Cluster<'a> {
         (!list.is_empty()).then_some(Self { desired, observed, members, others, gate })
     }
 
-    /// Returns the external voters.
     pub(super) fn external_voters(&self) -> impl Iterator<Item = &'a Member> + '_ {
         self.others.iter().copied().filter(|member| !member.learner)
     }

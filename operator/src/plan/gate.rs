@@ -62,7 +62,6 @@ impl Gate {
         self.voters.get(&id).copied().unwrap_or(false)
     }
 
-    /// Returns the IDs of the unhealthy voters.
     pub fn unhealthy_voters(&self) -> impl Iterator<Item = u64> + '_ {
         self.voters.iter().filter(|(_, healthy)| !**healthy).map(|(id, _)| *id)
     }

@@ -81,7 +81,6 @@ pub struct Plan {
     pub keeps_template: bool,
     /// The action that would be taken if the cluster were not paused.
     pub on_hold: Option<Action>,
-    /// The next step in restoring a backup.
     pub restoring: Option<RestoreStep>,
     /// The next step in the bootstrap of an empty cluster.
     pub seeding: Option<SeedStep>,

@@ -7,7 +7,6 @@ use super::{Action, Waiting};
 macro_rules! variant_names {
     ($type:ident: $($variant:ident),+ $(,)?) => {
         impl $type {
-            /// The names of all variants.
             pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),+];
 
             /// The name of the variant. Unlike `reason`, no two variants share it.

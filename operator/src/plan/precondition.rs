@@ -74,7 +74,6 @@ impl Plan {
 }
 
 impl Action {
-    /// Returns the preconditions to confirm before this action is executed.
     #[must_use]
     pub fn preconditions(&self, observed: &Observed) -> Vec<Precondition> {
         let all = match self {

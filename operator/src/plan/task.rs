@@ -12,14 +12,26 @@ use crate::{api::DrillStatus, cluster::desired::RestoreSource};
 #[derive(Clone, Debug, PartialEq)]
 pub enum Task {
     /// Create an EtcdBackup of the cluster.
-    BackUp { name: String, why: BackupReason },
+    BackUp {
+        name: String,
+        why: BackupReason,
+    },
     /// Create the log archiver pod, which streams every write to the backup store.
-    Follow { pod: String },
+    Follow {
+        pod: String,
+    },
     /// Delete a log archiver pod that is no longer needed or is being replaced. `is_lost` means that its kubelet is
     /// gone and cannot confirm the termination.
-    EndFollower { pod: String, uid: String, is_lost: bool },
+    EndFollower {
+        pod: String,
+        uid: String,
+        is_lost: bool,
+    },
     /// Delete the restore pod of a restore that is no longer requested.
-    StopRestore { pod: String, uid: String },
+    StopRestore {
+        pod: String,
+        uid: String,
+    },
     /// Mark the restored data on the first member's PVC as unusable: it is damaged, or left by a withdrawn `@latest` restore.
     DiscardRestoredData {
         /// UID of the PVC.
@@ -27,18 +39,26 @@ pub enum Task {
     },
     /// Start a restore drill: create a one-member cluster from a backup, to verify that the backup can be restored.
     /// `status` is the new `status.backup.drill`.
-    BeginDrill { cluster: String, backup: String, status: DrillStatus },
-    /// Write the progress of a restore drill to the status.
+    BeginDrill {
+        cluster: String,
+        backup: String,
+        status: DrillStatus,
+    },
     RecordDrill(DrillStatus),
     /// Delete the EtcdCluster that was created for a restore drill.
-    EndDrill { cluster: String, uid: String },
+    EndDrill {
+        cluster: String,
+        uid: String,
+    },
     /// Check that the keys of this drill cluster match those of the named EtcdBackup.
     CompareWithBackup(String),
     /// Annotate a member's pod, so that the kubelet refreshes its configuration file now.
-    RefreshConfig { pod: String, uid: String },
+    RefreshConfig {
+        pod: String,
+        uid: String,
+    },
 }
 
-/// The reason why the operator creates a backup.
 #[derive(Clone, Debug, PartialEq)]
 pub enum BackupReason {
     /// The backup schedule was due at this time.

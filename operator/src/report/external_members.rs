@@ -73,7 +73,6 @@ pub(super) fn managed_voter_counts(
     (ours.clone().count(), ours.filter(|it| gate.is_healthy(it.id)).count())
 }
 
-/// Whether the cluster has external voters.
 pub(super) fn has_external_voters(desired: &Desired, observed: &Observed) -> bool {
     let mut members = observed.membership.members().unwrap_or_default().iter();
     members.any(|it| !it.learner && !is_managed(desired, it))

@@ -150,7 +150,6 @@ fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
 
-/// Computes `status.members`.
 #[must_use]
 pub fn member_statuses(
     desired: &Desired,
@@ -252,7 +251,6 @@ fn is_member_responding(observed: &Observed, id: &str) -> bool {
     }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
 }
 
-/// Whether the `Available` condition is true.
 #[must_use]
 pub fn is_available(status: &EtcdClusterStatus) -> bool {
     let mut conditions = status.conditions.iter();

@@ -15,7 +15,6 @@ pub struct Transition {
     /// The stable, machine-readable event reason.
     pub reason: String,
     pub message: String,
-    /// The name of the affected member, if any.
     pub member: Option<String>,
 }
 
@@ -25,7 +24,6 @@ impl Transition {
     }
 }
 
-/// Returns the reportable changes from `before` to `after`.
 #[must_use]
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
     let available = availability_transition(before, after);

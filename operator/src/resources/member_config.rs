@@ -215,13 +215,11 @@ fn merge_live_settings(desired_file: &str, name: &str, live: &str, source: &str)
     lines.chain(own.map(|line| format!("{line}\n"))).collect()
 }
 
-/// Name of a member's file in the ConfigMap.
 #[must_use]
 pub fn file_name(identity: &ClusterIdentity, ordinal: u32) -> String {
     format!("{}.yaml", identity.member(ordinal))
 }
 
-/// Returns the ordinal of the member that a file name belongs to.
 #[must_use]
 pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
     identity.ordinal_of_name(name.strip_suffix(".yaml")?)

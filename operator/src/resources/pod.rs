@@ -92,7 +92,6 @@ fn compute_template_hash(desired: &Desired) -> String {
     hex::encode(&hash.finalize()[..8])
 }
 
-/// Renders the pod template of the members' StatefulSet.
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
     let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());

@@ -28,7 +28,6 @@ pub(crate) const SEED_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 /// The seed pod annotation with its [`InitialCluster::inputs`].
 pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
 
-/// The seed pod annotation with its member's ID.
 pub(crate) const SEED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/seed-member";
 
 /// A listen URL that is unreachable from outside the pod: loopback, on a port that the kernel chooses.
@@ -61,7 +60,6 @@ pub(crate) fn limit_patch(desired: &Desired, uid: &str, version: &str, members: 
 /// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialCluster {
-    /// The number of initial members.
     pub members: u32,
     /// etcd's `initial-cluster-token`, from which it derives all IDs.
     token: String,
@@ -106,7 +104,6 @@ impl InitialCluster {
     }
 }
 
-/// Renders the seed pod for one of the initial members.
 pub(crate) fn seed_pod(
     desired: &Desired,
     cluster: &InitialCluster,

@@ -37,12 +37,9 @@ pub(crate) const CA_BUNDLE_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities
 
 /// The key of the CA bundle in a Secret or ConfigMap.
 pub(crate) const CA_KEY: &str = "ca.crt";
-/// The key of the CA bundle that verifies client certificates.
 const CLIENT_CA_KEY: &str = "client-ca.crt";
-/// The key of the CA bundle that verifies peer certificates.
 const PEER_CA_KEY: &str = "peer-ca.crt";
 
-/// Parses the value of [`TLS_MODE_ANNOTATION`].
 pub(crate) fn parse_tls_mode(text: &str) -> TlsMode {
     match text {
         "Preferred" => TlsMode::Preferred,
@@ -50,7 +47,6 @@ pub(crate) fn parse_tls_mode(text: &str) -> TlsMode {
     }
 }
 
-/// Parses the value of [`PEER_LISTENERS_ANNOTATION`].
 pub(crate) fn parse_listeners(text: Option<&String>) -> PeerListeners {
     match text.map(String::as_str) {
         None | Some("Plain") => PeerListeners::Plain,

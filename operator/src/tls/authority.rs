@@ -57,7 +57,6 @@ impl CertKeyPair {
 pub struct ClusterCas {
     /// The CAs that sign client certificates and the members' server certificate.
     pub clients: RotatingCa,
-    /// The CAs that sign peer certificates.
     pub peers: RotatingCa,
 }
 
@@ -84,7 +83,6 @@ impl ClusterCas {
     }
 }
 
-/// The subject that a leaf certificate is issued for.
 pub(super) enum CertificateSubject<'a> {
     /// The members' server certificate, with these SANs.
     Server(&'a [String]),
@@ -212,7 +210,6 @@ impl CertKeyPair {
         has_ed25519_key(&self.certificate) && cluster_of_ca(&self.certificate).is_some()
     }
 
-    /// Issues a server certificate for `names`, using this pair as the CA.
     pub fn issue_server_certificate(
         &self,
         names: &[String],

@@ -163,13 +163,11 @@ pub(super) fn first_name_in_sans(
     ServerName::try_from(name.clone()).map_err(|_| TlsError::Name(name.clone()))
 }
 
-/// Returns the time at which a PEM certificate expires.
 pub fn expiry_time(certificate: &str) -> Result<Timestamp, TlsError> {
     let end = inspect_leaf(certificate, |it| it.validity().not_after.timestamp())?;
     Timestamp::from_second(end).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
-/// Returns the time from which a PEM certificate is valid.
 pub(super) fn valid_from(certificate: &str) -> Result<Timestamp, TlsError> {
     let begin = inspect_leaf(certificate, |it| it.validity().not_before.timestamp())?;
     Timestamp::from_second(begin).map_err(|_| TlsError::NotACertificate("tls.crt"))
@@ -202,7 +200,6 @@ pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, T
     inspect_leaf(certificate, collect_alt_names)
 }
 
-/// Whether the CA `authority` signed any certificate in the chain `certificate`.
 pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
     let authority = parse_chain(authority).unwrap_or_default();
     let authority = authority.first().map(|it| parse_x509_certificate(it));
@@ -214,7 +211,6 @@ pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
     parse_chain(certificate).unwrap_or_default().iter().any(signed)
 }
 
-/// Splits a PEM bundle into its individual certificates.
 #[must_use]
 pub fn split_pem_bundle(bundle: &str) -> Vec<String> {
     const PEM_END: &str = "-----END CERTIFICATE-----";

@@ -42,7 +42,6 @@ use crate::{
     resources,
 };
 
-/// The reason why a spec is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidSpec {
     /// One or more fields have invalid values.
@@ -51,7 +50,6 @@ pub enum InvalidSpec {
     /// `spec.size` exceeds the maximum.
     #[error("spec.size is {size}: set it to a number from 0 to {MAX_CLUSTER_SIZE}")]
     Size { size: u32 },
-    /// `spec.version` cannot be parsed.
     #[error("spec.version: {0}")]
     Version(#[from] ParseVersionError),
     /// The image tag and `spec.version` name different versions.

@@ -65,7 +65,6 @@ impl Cluster {
     }
 }
 
-/// Returns the name of the second cluster, given the name of the first.
 pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }

@@ -57,7 +57,6 @@ impl Endpoint {
         self.external.lock().is_some()
     }
 
-    /// Connects to the client endpoint with the certificate in `secret`.
     pub(super) async fn connect_with_secret(&self, secret: &str) -> Result<Client, String> {
         let endpoint =
             self.reported.lock().clone().ok_or("the status has no client endpoint yet")?;
@@ -65,7 +64,6 @@ impl Endpoint {
         self.app_dialer.dial(&endpoint, &endpoint.host, endpoint.port).await
     }
 
-    /// Connects to one member by its address.
     pub(super) fn dial_member(&self, address: &str) -> BoxFuture<Result<Client, String>> {
         let reported = self.reported.lock().clone();
         let endpoint = reported.unwrap_or_else(|| ClientEndpoint {

@@ -45,7 +45,6 @@ impl User {
         self.with_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop)).await
     }
 
-    /// Creates an EtcdCluster that joins the external cluster.
     pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
         let endpoint = format!("http://{}:{CLIENT_PORT}", self.external_host());
         self.create_cluster(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await

@@ -19,7 +19,6 @@ const ISSUERS: ResourceType = ("cert-manager.io", "v1", "Issuer", "issuers");
 const CERTIFICATES: ResourceType = ("cert-manager.io", "v1", "Certificate", "certificates");
 
 impl User {
-    /// Creates a CA issuer and configures the cluster to use it.
     pub(crate) async fn create_and_use_issuer(&self, cluster: &Cluster) -> WorldResult {
         self.install_issuer().await?;
         self.set_issuer_ref(cluster, ISSUER_NAME).await

@@ -23,7 +23,6 @@ pub(super) struct MemberClients {
 }
 
 impl MemberClients {
-    /// Queries the members in all pods concurrently.
     pub(super) async fn query_all(
         &self,
         endpoint: &Endpoint,

@@ -73,7 +73,6 @@ pub struct User {
     faults: Arc<FaultInjector>,
     last_observed: Mutex<Option<String>>,
     saved_approval: Mutex<Option<ApprovalAnnotation>>,
-    /// The Kubernetes objects that the user created and owns.
     user_objects: Mutex<Vec<user_objects::CreatedObject>>,
     last_backup: Mutex<Option<backups::RequestedBackup>>,
     requested_restore: Mutex<Option<backups::RequestedRestore>>,

@@ -27,7 +27,6 @@ use super::{ClusterAndPods, Context, User, UserResult};
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoredObjects {
     pub(super) cluster: Option<Arc<Value>>,
-    /// All pods in the namespace.
     pub(super) pods: Vec<Arc<Value>>,
     /// All PVCs in the namespace.
     claims: Vec<Arc<Value>>,

@@ -128,7 +128,6 @@ impl User {
         Traffic::start(rates, &connector, self.world.clock(), |task| self.world.spawn(task))
     }
 
-    /// Reads every acknowledged write back.
     pub(crate) async fn read_back(
         &self,
         history: &History,

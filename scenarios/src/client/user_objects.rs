@@ -39,7 +39,6 @@ fn resource_type(own: &UserObject) -> ResourceType {
 }
 
 impl User {
-    /// Creates a user-owned object and remembers its contents.
     pub(crate) async fn create_user_object(&self, own: Option<UserObject>) -> WorldResult {
         let Some(own) = own else { return Ok(()) };
         let doing = format!("create the {own}");

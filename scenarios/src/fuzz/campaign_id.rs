@@ -15,7 +15,6 @@ pub static BUILD_VERSION: LazyLock<String> = LazyLock::new(|| {
 pub struct Shard {
     /// The zero-based index of this shard.
     pub index: u64,
-    /// The total number of shards.
     pub of: u64,
 }
 

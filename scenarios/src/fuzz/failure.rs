@@ -22,7 +22,6 @@ pub struct FuzzFailure {
     pub faults: usize,
     /// The number of candidate scenarios that shrinking ran.
     pub tried: u32,
-    /// The command that reproduces the failure.
     pub reproduce: String,
     /// The number of instructions in the scenario.
     pub lines: usize,
@@ -33,7 +32,6 @@ pub struct FuzzFailure {
     pub shrink_skipped: bool,
 }
 
-/// Returns the path at which the scenario of a failing seed is saved.
 #[must_use]
 pub fn scenario_path(folder: &Path, seed: u64) -> PathBuf {
     folder.join(format!("fuzz-{seed}.scenario"))

@@ -27,7 +27,6 @@ use crate::scenario::{
     VolumeRetention,
 };
 
-/// The probability that a scenario has a second cluster.
 const SECOND_CLUSTER_PROBABILITY: f64 = 0.15;
 
 /// The probability of heavy client traffic. It takes a fifth of a run's time, and light traffic reveals most data loss.

@@ -20,7 +20,6 @@ pub(crate) struct FailureGroup<'a> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownCause {
     pub cause: Cause,
-    /// The path of the saved scenario file.
     pub file: String,
     /// The text of the scenario's `known to fail` line.
     pub note: String,

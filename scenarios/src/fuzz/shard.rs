@@ -94,7 +94,6 @@ impl SuiteResult {
 pub struct MergeSummary {
     /// The number of shards whose results were merged.
     pub joined: usize,
-    /// The total number of shards in the campaign.
     pub shards: u64,
     /// Reasons why the report is incomplete. A report with any such reason never passes.
     pub problems: Vec<String>,

@@ -159,7 +159,6 @@ fn is_change_step(step: &Step) -> bool {
     step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
-/// Whether the step expects the cluster to have at least one member.
 fn expects_running_members(step: &Step) -> bool {
     step.instructions.iter().any(
         |it| matches!(it, Instruction::Expect(Expectation::Members { count, .. }) if *count > 0),

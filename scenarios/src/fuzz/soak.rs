@@ -20,7 +20,6 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct GeneratedEpisodes {
     pub seed: u64,
-    /// The fault kinds that episodes may inject.
     pub kinds: Vec<Fault>,
     /// Whether the StorageClass allows volume expansion.
     pub volumes_grow: bool,

@@ -14,7 +14,6 @@ use super::{
 };
 use crate::{scenario::Scenario, stop_signal};
 
-/// Limits on shrinking one failure.
 #[derive(Clone, Debug)]
 pub struct ShrinkLimits {
     /// The maximum number of candidate scenarios to run.

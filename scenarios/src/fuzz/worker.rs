@@ -32,7 +32,6 @@ pub struct Task {
 }
 
 impl Task {
-    /// Creates a task that runs the scenario generated from `seed`.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         Self { seed, scenario: None, is_remembered: false, tag: 0 }

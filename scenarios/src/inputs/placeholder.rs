@@ -10,7 +10,6 @@ pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 /// The text substituted for a value that does not exist, so that the operator receives a request that it must reject.
 const MISSING_VALUE: &str = "none";
 
-/// The current values of all placeholders.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlaceholderValues {
     /// `${clusterID}`: `status.clusterID`.
@@ -36,7 +35,6 @@ pub(crate) struct PlaceholderValues {
 pub(crate) struct UnknownPlaceholder(String);
 
 impl PlaceholderValues {
-    /// Returns `text` with every placeholder replaced by its value.
     pub(crate) fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
         let mut parts = text.split(PLACEHOLDER_PREFIX);
         let mut expanded = parts.next().unwrap_or_default().to_owned();

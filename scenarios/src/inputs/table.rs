@@ -78,7 +78,6 @@ impl Field {
 pub(crate) enum InputTiming {
     #[default]
     Always,
-    /// When the cluster is created for the first time.
     FirstCreation,
     /// When the cluster is created after an earlier one of the same name was deleted.
     Recreation,
@@ -87,7 +86,7 @@ pub(crate) enum InputTiming {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Annotation {
-    /// Values to set, including ones that the operator must reject or ignore.
+    /// Values that the API server accepts. The operator must still reject or ignore some of them.
     pub(crate) valid: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the annotation to have any effect.

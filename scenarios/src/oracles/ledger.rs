@@ -12,7 +12,6 @@ pub(crate) type WriteId = usize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AcknowledgedWrite {
     pub(crate) revision: i64,
-    /// When the client sent the write.
     pub(crate) sent: Duration,
 }
 

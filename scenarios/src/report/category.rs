@@ -8,7 +8,6 @@ use chaos::invariants::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The score card category of a failed check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckCategory {

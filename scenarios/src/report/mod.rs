@@ -103,17 +103,14 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// The parameters needed to reproduce a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RunParameters {
     /// The scenario's name or file path.
     pub scenario: String,
     /// The `--world` that the scenario ran in, such as `sim`.
     pub world: String,
-    /// The seed from which all randomness is derived.
     pub seed: u64,
     pub etcd_version: String,
-    /// The command that reproduces the run.
     pub reproduce: String,
 }
 
@@ -243,7 +240,6 @@ pub struct StepReport {
     pub calls: Option<CallCounts>,
     /// The events of the step, in order.
     pub timeline: Vec<TimelineEntry>,
-    /// The failure reason, if the step failed.
     pub failed: Option<String>,
 }
 
@@ -275,7 +271,6 @@ fn serialize_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Resul
 
 #[cfg(test)]
 impl Report {
-    /// Returns a passing report for tests.
     pub(crate) fn sample() -> Self {
         Self {
             subject: RunParameters {

@@ -25,7 +25,6 @@ pub enum UntestedReason {
 }
 
 impl UntestedFault {
-    /// Whether the fault was scheduled but never triggered.
     #[must_use]
     pub fn never_triggered(&self) -> bool {
         matches!(self.why, UntestedReason::RunWasOver | UntestedReason::CalledOff)

@@ -44,10 +44,8 @@ use crate::{
 
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The result of an action or a check.
 type StepResult = Result<(), RunFailure>;
 
-/// A failure that ends a run early.
 #[derive(Debug)]
 struct RunFailure {
     verdict: Verdict,
@@ -78,7 +76,6 @@ pub async fn run(user: &User, scenario: &Scenario, emit: &mut dyn FnMut(RunEvent
     run_with_soak(user, scenario, None, emit).await
 }
 
-/// Runs the scenario, followed by the soak run if one is given.
 pub async fn run_with_soak(
     user: &User,
     scenario: &Scenario,

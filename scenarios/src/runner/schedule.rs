@@ -10,7 +10,6 @@ use chaos::{
     targeting::{FaultTrigger, FaultVictim, TriggerSituation},
 };
 
-/// The scheduled and active faults of a run.
 #[derive(Debug, Default)]
 pub struct FaultSchedule {
     announced: Vec<(DueCondition, ScheduledFault)>,
@@ -93,7 +92,6 @@ impl FaultSchedule {
         comes.chain(self.next_end_time()).min()
     }
 
-    /// Returns the next time at which an active fault ends.
     #[must_use]
     pub fn next_end_time(&self) -> Option<Duration> {
         self.lasting.iter().map(|it| it.until).min()
@@ -138,7 +136,6 @@ impl FaultSchedule {
         self.lasting.push(InjectedFault { began: at, until, fault, victim });
     }
 
-    /// Removes and returns the active faults that have expired.
     pub fn take_expired(&mut self, now: Duration) -> Vec<InjectedFault> {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }

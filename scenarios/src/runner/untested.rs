@@ -55,7 +55,6 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Records a line of an unscripted scenario that was skipped.
     pub(super) fn record_skipped_line(&mut self, line: &impl ToString, why: &str) {
         self.log_timeline(format!("skipped `{}`: {why}", line.to_string()));
         self.record_untested(vec![line.to_string()], UntestedReason::Skipped);

@@ -2,7 +2,6 @@
 
 use std::{fmt, str::FromStr};
 
-/// The type of an EtcdCluster status condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     Available,

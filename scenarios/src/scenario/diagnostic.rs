@@ -66,7 +66,6 @@ impl Diagnostic {
     }
 }
 
-/// An invalid scenario file, with all its errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct InvalidScenario {
     pub file: String,

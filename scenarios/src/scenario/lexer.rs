@@ -2,12 +2,10 @@
 
 use chaos::text::{is_blank, to_ascii_quote};
 
-/// One word of a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
     /// The text, without quotes.
     pub text: String,
-    /// Whether the word was in double quotes.
     pub quoted: bool,
     /// The 1-based column of the first character.
     pub column: usize,

@@ -19,7 +19,6 @@ static BUILT_IN_SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "
 /// The reason why a scenario could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The scenario text failed to parse.
     #[error("{0}")]
     Refused(InvalidScenario),
     #[error("error: failed to read {path}: {source}")]
@@ -71,7 +70,6 @@ fn matches_wildcard(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// Returns the source text of a built-in scenario.
 #[must_use]
 pub fn built_in_source(name: &str) -> Option<&'static str> {
     BUILT_IN_SCENARIOS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)

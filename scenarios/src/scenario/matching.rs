@@ -83,7 +83,6 @@ fn furthest_mismatch(mut best: Mismatch, other: Mismatch) -> Mismatch {
     }
 }
 
-/// Returns how many leading words match `sentence`.
 #[must_use]
 pub fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize {
     match_sentence(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())

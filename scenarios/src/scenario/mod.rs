@@ -74,7 +74,6 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Returns the instructions of all steps, in order.
     pub(crate) fn instructions(&self) -> impl Iterator<Item = &Instruction> {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
@@ -114,11 +113,9 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction {
     Do(Action),
-    /// An expectation to check or wait for.
     Expect(Expectation),
 }
 
-/// An action in a scenario step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     User(UserAction),

@@ -4,7 +4,6 @@ use std::fmt;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScenarioOptions {
-    /// The seed from which all randomness is derived.
     pub seed: Option<u64>,
     /// Name of the planted bug to apply to the operator.
     pub planted: Option<String>,

@@ -33,7 +33,6 @@ pub enum Value {
     Fault(Fault),
     Condition(Condition),
     Truth(bool),
-    /// A Kubernetes object kind.
     Kind(UserObjectKind),
     /// The value of an annotation.
     Quoted(String),
@@ -81,7 +80,6 @@ pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
     }
 }
 
-/// Parses `words` as a value of the given slot type.
 pub(super) fn parse_value(slot: &str, words: &[Word]) -> Result<Value, String> {
     let Some(word) = words.first() else { return Err(format!("{} is missing", describe(slot))) };
     if matches!(slot, "member" | "peer") {

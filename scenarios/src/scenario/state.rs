@@ -43,7 +43,6 @@ pub struct ScenarioState {
     pub elsewhere: Option<u32>,
     /// The cluster joined external members, and their removal is not approved yet.
     pub guest: bool,
-    /// Reconciliation is paused.
     pub paused: bool,
     /// An approval was saved for later use.
     pub noted: bool,

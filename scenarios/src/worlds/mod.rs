@@ -50,10 +50,12 @@ pub enum PreparedWorld {
     },
     /// An operator program in private Linux namespaces, against simulated Kubernetes and etcd.
     #[cfg(target_os = "linux")]
-    Serve { enclosure: NamespaceSandbox, foreign: Box<ThirdPartyOperator> },
+    Serve {
+        enclosure: NamespaceSandbox,
+        foreign: Box<ThirdPartyOperator>,
+    },
     Kube {
         options: KubeOptions,
-        /// The host commands that are available for injecting faults.
         commands: HostCommandTable,
     },
 }

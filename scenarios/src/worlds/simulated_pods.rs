@@ -14,7 +14,6 @@ use super::process::ProcessFaultInjector;
 /// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
 const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);
 
-/// The backend that runs a world's pods.
 #[cfg_attr(target_os = "linux", expect(clippy::large_enum_variant, reason = "a run has only one"))]
 pub enum PodBackend {
     Simulated(SimPods),

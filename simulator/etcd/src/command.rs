@@ -42,7 +42,6 @@ pub(super) enum Op {
     /// Publishes a member's name and client URLs.
     #[prost(message, tag = "9")]
     Publish(PbMember),
-    /// Updates a member's peer URLs.
     #[prost(message, tag = "10")]
     UpdateMember(PbMember),
     /// Sets the cluster version, as decided by the leader.
@@ -55,7 +54,6 @@ pub(super) enum Op {
     /// Enables a downgrade to this version, or cancels the downgrade if empty.
     #[prost(string, tag = "13")]
     Downgrade(String),
-    /// Changes the auth store.
     #[prost(message, tag = "14")]
     Auth(AuthChange),
 }
@@ -144,7 +142,6 @@ pub(super) struct VersionDump {
     pub(super) kv: Option<PbKeyValue>,
 }
 
-/// A lease in a snapshot.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(super) struct LeaseDump {
     #[prost(int64, tag = "1")]

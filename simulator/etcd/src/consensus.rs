@@ -335,7 +335,6 @@ impl RaftOutput {
     }
 }
 
-/// Hashes `value` with the SplitMix64 finaliser.
 pub(super) fn splitmix64(value: u64) -> u64 {
     let value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

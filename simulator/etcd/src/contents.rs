@@ -9,7 +9,6 @@ use super::{
     raft_log::RaftLog,
 };
 
-/// A summary of one member's data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataDirSummary {
     pub member: u64,

@@ -7,16 +7,19 @@ use std::fmt;
 
 use super::version::Version;
 
-/// The exit code of a Go program that panics.
 pub(super) const PANIC_EXIT_CODE: i32 = 2;
 
 /// The cause of an etcd panic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Crash {
     /// The leader's commit index is beyond the end of this member's log, so data was lost.
-    LogLost { commit: u64, last: u64 },
-    /// The database file is corrupt.
-    Database { path: String },
+    LogLost {
+        commit: u64,
+        last: u64,
+    },
+    Database {
+        path: String,
+    },
 }
 
 impl fmt::Display for Crash {

@@ -28,7 +28,6 @@ const USERS_BUCKET: &str = "authUsers";
 const ROLES_BUCKET: &str = "authRoles";
 /// Buckets that every etcd database has, and that the simulator leaves empty.
 const EMPTY_BUCKETS: [&str; 2] = ["members", "members_removed"];
-/// The bucket for simulator-only state.
 const SIMULATOR_BUCKET: &str = "simulated";
 
 const CLUSTER_VERSION_KEY: &str = "clusterVersion";

@@ -36,7 +36,6 @@ struct DiskState {
     locks: BTreeMap<String, Weak<()>>,
 }
 
-/// The contents of an etcd data directory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DataDir {
     /// The member and cluster IDs in the write-ahead log, or `None` if there is no log yet.
@@ -82,7 +81,6 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// Creates an empty, healthy disk.
     #[must_use]
     pub fn new() -> Self {
         Self::healthy(BTreeMap::new(), InMemory::new(), String::new())
@@ -151,7 +149,6 @@ impl Disk {
         self.inner.lock().sync_time = time;
     }
 
-    /// Restores the sync duration of a healthy disk.
     pub fn reset_sync_time(&self) {
         self.set_sync_time(DEFAULT_SYNC_DELAY);
     }

@@ -15,7 +15,6 @@ pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u6
     sha1_prefix(text.as_bytes())
 }
 
-/// Computes the cluster ID from the IDs of the initial members.
 #[must_use]
 pub fn cluster_id(members: impl IntoIterator<Item = u64>) -> u64 {
     let mut ids: Vec<u64> = members.into_iter().collect();

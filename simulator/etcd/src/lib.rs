@@ -74,9 +74,7 @@ pub struct Launch {
     pub files: BTreeMap<String, Vec<u8>>,
     /// The disks, by mount path. Data outside them is lost when the process exits.
     pub disks: BTreeMap<String, Disk>,
-    /// The etcd version to simulate.
     pub version: Version,
-    /// The seed for all randomness in this process.
     pub seed: u64,
     /// The name of the process in the trace, such as the pod name.
     pub label: String,

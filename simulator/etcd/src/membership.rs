@@ -11,7 +11,6 @@ use super::failure::Failure;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
-    /// Adds a voter or a learner.
     Add(PbMember),
     /// Turns a learner into a voter.
     Promote(u64),
@@ -96,7 +95,6 @@ impl Membership {
         }
     }
 
-    /// Applies a validated membership change.
     pub(super) fn apply(&mut self, change: Change) {
         match change {
             Change::Add(member) => {
@@ -174,7 +172,6 @@ impl Membership {
     }
 }
 
-/// Returns the quorum size for the given number of voters.
 pub(super) fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }

@@ -23,7 +23,6 @@ use super::{
 };
 use crate::{state::ALARM_CORRUPT, status_snapshot::StatusSnapshot};
 
-/// Maximum number of log lines retained.
 const MAX_LOG_LINES: usize = 200;
 /// Maximum number of trailing log lines included in an [`Exit`].
 const MAX_EXIT_LOG_LINES: usize = 40;
@@ -129,7 +128,6 @@ impl Running {
     }
 }
 
-/// State shared between a process and its [`Running`].
 struct SharedProcessState {
     terminate: Notify,
     lines: Mutex<VecDeque<String>>,
@@ -308,7 +306,6 @@ impl Process {
         self.net.spawn(self.host, Box::pin(async move { process.run_until_exit(task).await }));
     }
 
-    /// Runs `task` until it completes or the process exits.
     pub(super) async fn run_until_exit(&self, task: impl Future<Output = ()>) {
         let mut exit = self.exit.subscribe();
         let task = pin!(task);

@@ -21,7 +21,6 @@ pub(super) struct RaftLog {
     conf_state: ConfState,
 }
 
-/// A batch of changes to write to a [`RaftLog`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogWrite {
     pub(super) hard_state: Option<HardState>,

@@ -42,7 +42,6 @@ enum StartupError {
     Refused(String),
     /// The cluster has this newer minor version, so the member exits with "invalid downgrade".
     LeftBehind(Version),
-    /// etcd panicked during startup.
     Crashed(Crash),
     /// The member joined the cluster, but its client listener failed.
     Listener(String),
@@ -54,7 +53,6 @@ impl From<String> for StartupError {
     }
 }
 
-/// Runs a member from launch until it exits.
 pub(super) async fn run(process: Arc<Process>, launch: Launch) {
     sleep(EXEC_DELAY).await;
     let Launch { argv, env, files, disks, version, seed, .. } = launch;

@@ -67,7 +67,6 @@ impl ReplicatedState {
         self.alarms.iter().any(|(alarm, _)| *alarm == kind)
     }
 
-    /// Returns the keys attached to a lease.
     pub(super) fn lease_keys(&self, lease: i64) -> Vec<Vec<u8>> {
         self.store.keys_with_lease(lease)
     }

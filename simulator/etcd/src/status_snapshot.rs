@@ -20,7 +20,6 @@ pub struct StatusSnapshot {
     pub revision: i64,
     /// The size of the database file in bytes.
     pub database: i64,
-    /// The member's etcd version.
     pub version: String,
     /// The member list, as tuples of ID, name and whether the member is a learner.
     pub members: Vec<(u64, String, bool)>,

@@ -6,7 +6,6 @@ use std::{fmt, str::FromStr};
 
 use tonic::Code;
 
-/// A version of etcd, such as 3.5.21.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
     pub major: u16,
@@ -14,7 +13,6 @@ pub struct Version {
     pub patch: u16,
 }
 
-/// Error for a string that is not a valid etcd version.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid etcd version {0:?}: expected MAJOR.MINOR.PATCH, for example 3.6.16")]
 pub struct ParseVersionError(String);
@@ -118,12 +116,10 @@ pub struct Quirks {
     pub no_watch_before_the_beginning: bool,
     /// Whether the `--max-learners` flag exists. Older releases allow one learner.
     pub max_learners_flag: bool,
-    /// Whether the `/livez` and `/readyz` endpoints exist.
     pub livez_and_readyz: bool,
     /// Whether a learner fails the `non_learner` check of `/readyz`. In older releases it is ready and gets client
     /// traffic.
     pub learners_are_unready: bool,
-    /// Whether the `/health` response has a `reason` field.
     pub health_has_reason: bool,
     /// Whether a joining member's version request to a peer times out (after 7 s). Older releases wait until the
     /// connection closes.

@@ -66,7 +66,6 @@ impl Firewall {
         }
     }
 
-    /// Whether the NetworkPolicies allow a new connection from `from` to `to`.
     #[must_use]
     pub fn allows_connection(&self, from: IpAddr, to: SocketAddr) -> bool {
         if self.policies.is_empty() || from == to.ip() {
@@ -142,7 +141,6 @@ fn rule_matches_port(rule: &Value, port: u16) -> bool {
     ports.is_empty() || ports.iter().any(covers)
 }
 
-/// Whether an address is in a CIDR block such as `10.0.0.0/8`.
 fn is_in_cidr(ip: IpAddr, block: &str) -> bool {
     let Some((network, length)) = block.split_once('/') else {
         return false;

@@ -17,7 +17,6 @@ pub struct Key {
 }
 
 impl Key {
-    /// Creates the key from an object's metadata.
     #[must_use]
     pub fn from_object(object: &Value) -> Self {
         Self::new(object.namespace(), object.name())
@@ -49,7 +48,6 @@ pub struct Owner {
     pub name: String,
     /// The owner's UID, which distinguishes it from a recreated object of the same name.
     pub uid: String,
-    /// Whether this owner is the dependent's managing controller.
     pub controller: bool,
     /// Whether foreground deletion of the owner waits for the dependent (`blockOwnerDeletion`).
     pub blocks_deletion: bool,
@@ -72,7 +70,6 @@ pub trait Meta {
     fn is_terminating(&self) -> bool;
     /// Returns `metadata.deletionTimestamp`, which for a pod is the end of its grace period.
     fn deletion_time(&self) -> Option<Timestamp>;
-    /// Whether `metadata.finalizers` contains `finalizer`.
     fn has_finalizer(&self, finalizer: &str) -> bool;
     /// Returns `metadata.ownerReferences`.
     fn owners(&self) -> Vec<Owner>;
@@ -80,9 +77,7 @@ pub trait Meta {
     fn controller(&self) -> Option<Owner>;
     /// Returns the UID of the object's controlling owner.
     fn controller_uid(&self) -> Option<&str>;
-    /// Returns the status condition of type `kind`.
     fn condition(&self, kind: &str) -> Option<&Value>;
-    /// Whether the condition of type `kind` exists and is `True`.
     fn condition_is_true(&self, kind: &str) -> bool;
     /// Returns the array at a JSON pointer, or an empty slice if it is absent.
     fn items(&self, pointer: &str) -> &[Value];
@@ -186,13 +181,11 @@ pub fn timestamp_to_json(at: Timestamp) -> Value {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
 }
 
-/// Parses a Kubernetes timestamp from a JSON string.
 #[must_use]
 pub fn timestamp_from_json(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }
 
-/// Builds an owner reference that marks `owner` as the controller.
 #[must_use]
 pub fn controller_reference(api_version: &str, kind: &str, owner: &Value) -> Value {
     json!({

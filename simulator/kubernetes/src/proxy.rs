@@ -17,7 +17,6 @@ use super::{
     object::{Key, Meta},
 };
 
-/// The routing decision for a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
     /// The address is not a Service's cluster IP; connect to it directly.
@@ -57,7 +56,6 @@ impl Proxy {
         self.table.queue(change, at, parse_service, parse_endpoint_slice);
     }
 
-    /// Routes a new connection to the given address and port.
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {
         self.table.apply_due_updates(now);
         let found = self.table.services.iter().find(|(_, service)| service.ip == ip);

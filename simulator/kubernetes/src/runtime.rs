@@ -23,7 +23,6 @@ pub struct Sandbox {
     pub node: String,
 }
 
-/// The contents of a mounted volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Volume {
     /// The files of a ConfigMap or Secret, by file name.
@@ -40,7 +39,6 @@ pub enum Volume {
 /// One container to start, with every `$(VAR)` already expanded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
-    /// The container's name within the pod.
     pub name: String,
     pub image: String,
     /// Entry point and arguments; an empty `command` means the image's own entry point.
@@ -56,7 +54,6 @@ pub struct Container {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContainerId(pub u64);
 
-/// An HTTP GET probe against a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpProbe {
     pub port: u16,
@@ -105,7 +102,6 @@ pub enum Observation {
     },
 }
 
-/// Signals that a kubelet sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
     /// SIGTERM, which requests a graceful shutdown.
@@ -114,7 +110,6 @@ pub enum Signal {
     Kill,
 }
 
-/// Runs containers for the simulated kubelets.
 pub trait ContainerRuntime: Send {
     /// Creates the pod's network and returns its IP address.
     ///
@@ -157,6 +152,5 @@ pub trait ContainerRuntime: Send {
         String::new()
     }
 
-    /// Deletes the data of a persistent volume.
     fn delete_volume(&mut self, volume: &str);
 }

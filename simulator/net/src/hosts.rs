@@ -110,7 +110,6 @@ impl Hosts {
         self.0.lock().host(id).name.clone()
     }
 
-    /// Returns the host that currently has the address `ip`.
     pub(super) fn host_by_ip(&self, ip: Ipv4Addr) -> Option<HostId> {
         self.0.lock().by_address.get(&ip).copied()
     }

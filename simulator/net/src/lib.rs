@@ -75,10 +75,8 @@ pub trait Net: Send + Sync {
 
     fn ip(&self, host: HostId) -> IpAddr;
 
-    /// Listens on a port of the host.
     fn bind(&self, host: HostId, port: u16) -> BoxFuture<io::Result<Box<dyn Listener>>>;
 
-    /// Opens a connection from a host.
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>>;
 
     /// Spawns a task on the host. The task is aborted when the host is killed.
@@ -90,7 +88,6 @@ pub trait Net: Send + Sync {
     /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
     fn pause(&self, host: HostId);
 
-    /// Resumes a host paused by [`Net::pause`].
     fn resume(&self, host: HostId);
 
     /// Starts a one-way partition: holds all packets from `from` to `to` until [`Net::heal`].

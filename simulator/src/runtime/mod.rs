@@ -154,7 +154,6 @@ impl SimRuntime {
         Some((host, running.process.glance()?))
     }
 
-    /// Returns the network hosts of all pods in `namespace`.
     #[must_use]
     pub fn hosts_in(&self, namespace: &str) -> Vec<HostId> {
         let inner = self.inner.lock();
@@ -223,7 +222,6 @@ impl SimRuntime {
         self.inner.lock().containers.get(&container).is_some_and(|it| action(it.process.as_ref()))
     }
 
-    /// Returns the pod's running main container.
     fn main_container(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
         let uid = &inner.find_pod(namespace, pod)?.sandbox.uid;

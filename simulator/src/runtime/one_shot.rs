@@ -12,7 +12,6 @@ use crate::net::{BoxFuture, HostId, Net};
 /// Exit code of a process that ended by SIGTERM: 128 + 15.
 const SIGTERM_EXIT_CODE: i32 = 143;
 
-/// The exit code and output of a [`OneShotProcess`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OneShotExit {
     pub code: i32,

@@ -21,10 +21,8 @@ pub struct Program {
     pub disks: BTreeMap<String, Disk>,
 }
 
-/// A request to start a program in a pod.
 #[derive(Clone, Debug)]
 pub struct StartRequest {
-    /// The pod's network host.
     pub host: HostId,
     /// Name of the pod, for the trace.
     pub label: String,
@@ -33,9 +31,7 @@ pub struct StartRequest {
     pub program: Program,
 }
 
-/// A handle to the simulated process of a container.
 pub trait Process: Send {
-    /// Sends SIGTERM to the process.
     fn terminate(&self);
 
     /// Resolves to the exit code when the process exits on its own.
@@ -57,7 +53,6 @@ pub trait Process: Send {
         false
     }
 
-    /// Whether the process is an etcd member that reports a CORRUPT alarm.
     fn has_corrupt_alarm(&self) -> bool {
         false
     }

@@ -23,7 +23,6 @@ struct Object {
     modified: Timestamp,
 }
 
-/// A bucket setting that restricts uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadRule {
     /// Object Lock is enabled, so every upload and part must have a checksum.
@@ -43,7 +42,6 @@ pub struct Bucket {
     uploads_started: u64,
 }
 
-/// An HTTP response of the S3 server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct S3Response {
     pub status: StatusCode,
@@ -70,7 +68,6 @@ impl S3Response {
         }
     }
 
-    /// Builds an S3 XML error response.
     #[must_use]
     pub fn from_error(status: StatusCode, code: &str, message: &str) -> Self {
         let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
@@ -318,7 +315,6 @@ fn parse_query(uri: &Uri) -> Query {
         .collect()
 }
 
-/// Decodes percent-encoded text, such as `%2F` to `/`.
 fn percent_decode(text: &str) -> String {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();

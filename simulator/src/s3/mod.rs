@@ -20,7 +20,6 @@ pub use bucket::{Bucket, S3Response, UploadRule};
 pub use crate::compat::s3::*;
 use crate::{clock::Clock, net::Listener};
 
-/// A fault injected into the S3 server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum S3Fault {
     /// The server works normally.
@@ -41,7 +40,6 @@ pub trait S3FaultSource: fmt::Debug + Send + Sync {
     /// Returns the delay before the server handles a request with this HTTP method and path.
     fn delay(&self, method: &str, path: &str) -> Duration;
 
-    /// Returns the server's current fault, if any.
     fn trouble(&self) -> S3Fault;
 }
 
@@ -68,12 +66,10 @@ impl S3 {
         Self { fault_source: Some(fault_source), ..self }
     }
 
-    /// Locks and returns the server's bucket.
     pub fn bucket(&self) -> MutexGuard<'_, Bucket> {
         self.bucket.lock()
     }
 
-    /// Sets the active fault, replacing the previous one.
     pub fn set_fault(&self, fault: S3Fault) {
         *self.fault.lock() = fault;
     }

@@ -63,7 +63,6 @@ pub(super) struct ExitedMember {
     pub(super) exit: Exit,
 }
 
-/// The running standalone etcd clusters.
 pub(super) struct StandaloneClusters {
     /// The spec and client URLs of each cluster.
     pub(super) endpoints: Vec<(ClusterSpec, Vec<String>)>,

@@ -14,7 +14,6 @@ use std::{
 
 use super::kubeconfig::{GENERATED_MARKER, can_overwrite};
 
-/// An error writing the hosts file.
 #[derive(Debug, thiserror::Error)]
 #[error("write the hosts file {path}: {source}; name another file with --hosts")]
 pub struct HostsFileError {

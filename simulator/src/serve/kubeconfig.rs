@@ -13,7 +13,6 @@ pub(super) const GENERATED_MARKER: &str = "# Written by `simulator serve`.";
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An error writing the kubeconfig.
 #[derive(Debug, thiserror::Error)]
 pub enum KubeconfigError {
     /// The file exists and was not written by the simulator, so it may be a real kubeconfig.

@@ -19,10 +19,8 @@ use crate::{
     trace::Trace,
 };
 
-/// The interval at which new log lines are printed.
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// An error that prevents `simulator etcd` from starting the member.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberStartError {
     /// The host in `--listen-client-urls` is not an IPv4 address.

@@ -41,7 +41,6 @@ const MAX_TRACE_LINES: usize = 10_000;
 /// The interval at which new trace lines are printed and the hosts file is updated.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Configuration for [`serve`].
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
     /// The address on which the API server listens.
@@ -51,7 +50,6 @@ pub struct ServeOptions {
     pub nodes: usize,
     /// The standalone etcd clusters to run outside Kubernetes.
     pub etcd: Vec<ClusterSpec>,
-    /// The seed for all random choices.
     pub seed: u64,
     /// Whether to print the trace.
     pub verbose: bool,

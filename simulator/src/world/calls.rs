@@ -35,7 +35,6 @@ pub struct ClientCallCounts {
 pub struct CallCounter(Arc<Mutex<ClientCallCounts>>);
 
 impl CallCounter {
-    /// Returns the counts so far.
     #[must_use]
     pub fn calls(&self) -> ClientCallCounts {
         self.0.lock().clone()
@@ -91,7 +90,6 @@ fn resource_from_path(path: &str) -> String {
     }
 }
 
-/// A tower layer that counts requests in a [`CallCounter`].
 #[derive(Clone)]
 pub(super) struct CountLayer {
     counter: CallCounter,

@@ -24,7 +24,6 @@ pub struct OutgoingCall {
     pub watches: bool,
 }
 
-/// The kind of server that a call goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallDestination {
     Kubernetes,
@@ -65,7 +64,6 @@ pub type WatchRewriter = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// Observes the Kubernetes and etcd calls of one process, and can delay, fail or modify them.
 pub trait Interceptor: Send + Sync {
-    /// Decides what happens to `call`.
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision;
 
     /// Returns a `host:port` to redirect the call to, if any.

@@ -46,7 +46,6 @@ pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> WorldResol
     WorldResolver::new(Arc::new(dns), Arc::new(NodeProxy { proxy: plane.proxy(), clock }))
 }
 
-/// Returns a connection filter that enforces NetworkPolicies.
 pub(super) fn network_policy_filter(plane: &ControlPlane) -> ConnectionFilter {
     let firewall = plane.firewall();
     Arc::new(move |from, to| firewall.lock().allows_connection(from, to))
@@ -71,7 +70,6 @@ impl ServiceRouter for NodeProxy {
 }
 
 impl World {
-    /// Returns the network host of the API server.
     #[must_use]
     pub fn api_host(&self) -> HostId {
         self.inner.api_host
@@ -88,7 +86,6 @@ impl World {
         Ok(())
     }
 
-    /// Also serves the API on `listener`.
     pub fn serve_api_on(&self, listener: Box<dyn Listener>) {
         self.serve_api_at(self.inner.api_host, listener, Arc::clone(&self.inner.api));
     }

@@ -62,7 +62,6 @@ pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
     (sender, stop.boxed().shared())
 }
 
-/// The container process of the log archiver.
 pub(super) struct LogArchiverProcess {
     pub(super) running: OneShotProcess,
     pub(super) stop: watch::Sender<bool>,

@@ -69,7 +69,6 @@ pub use resolver::{ServiceRouter, WorldResolver};
 pub const API_SERVER: &str = "kubernetes.default.svc";
 pub const API_PORT: u16 = 6443;
 
-/// Configuration of a [`World`].
 #[derive(Clone, Debug)]
 pub struct WorldOptions {
     /// The seed from which all of the world's randomness is derived.
@@ -108,7 +107,6 @@ pub struct Platform {
 
 /// The handles that a [`World`] passes to its container runtime.
 pub struct RuntimeContext {
-    /// The DNS resolver for pods.
     pub resolver: Arc<dyn Resolve>,
     /// The resolver that also routes Service addresses to endpoints.
     pub names: WorldResolver,
@@ -232,7 +230,6 @@ impl World {
         &self.inner.names
     }
 
-    /// Returns a connector that opens connections from the host `from`.
     #[must_use]
     pub fn connector(&self, from: HostId) -> Connector {
         Connector::new(Arc::clone(self.net()), self.inner.names.clone(), from)

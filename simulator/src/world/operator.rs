@@ -148,7 +148,6 @@ impl Operator {
         Some(Interception { interceptor, die })
     }
 
-    /// Waits until the operator is killed.
     pub async fn wait_until_killed(&self) {
         self.killed.notified().await;
     }

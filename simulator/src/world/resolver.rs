@@ -44,7 +44,6 @@ impl WorldResolver {
         self.dns_fails.store(fails, Ordering::Relaxed);
     }
 
-    /// Adds a static entry that maps `name` to `ip`.
     pub fn add_static_entry(&self, name: &str, ip: IpAddr) {
         self.own.lock().insert(name.to_owned(), ip);
     }

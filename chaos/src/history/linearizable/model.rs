@@ -14,7 +14,6 @@ pub(super) struct KeyState<'a> {
 }
 
 impl<'a> KeyState<'a> {
-    /// Whether etcd can give this response to the request in this state.
     pub(super) fn allows_response(&self, request: &Request, response: &Response) -> bool {
         let returns_current = response.returned_value() == self.value;
         match (request, response) {

@@ -58,7 +58,6 @@ pub(super) fn normalize(proxy: &str) -> Result<String, InvalidProxy> {
     Ok(format!("{scheme}://{credentials}{host}:{port}"))
 }
 
-/// Whether one entry of `NO_PROXY` matches a server.
 fn matches_no_proxy_entry(entry: &str, host: &str, port: u16) -> bool {
     if entry == "*" {
         return true;

@@ -9,7 +9,6 @@ use std::{
 use futures::future::{BoxFuture, FutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
-/// A stream to a port of a pod.
 pub struct ForwardedStream {
     bytes: DuplexStream,
     /// The kubelet's error message, if it sends one. `None` once the stream has ended.

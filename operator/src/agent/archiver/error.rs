@@ -15,7 +15,6 @@ use crate::{
 /// The maximum wait for a watch to deliver a revision that the member has already committed.
 pub(super) const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// An error that makes the log archiver exit.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
     #[error(transparent)]

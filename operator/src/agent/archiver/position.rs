@@ -124,7 +124,6 @@ pub(super) async fn newest_backup_revision(
     Ok(newest_backup(store, &files, history).await?.map(|it| it.last))
 }
 
-/// The newest full backup of a history.
 async fn newest_backup(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],

@@ -40,7 +40,6 @@ const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 /// ID. A quorum recovery keeps the ID but may reuse revision numbers, so recoveries are counted too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryId {
-    /// The etcd cluster ID.
     pub cluster: u64,
     /// The number of quorum recoveries so far.
     pub recoveries: u32,
@@ -80,7 +79,6 @@ pub(super) struct LogSpan {
 }
 
 impl LogSpan {
-    /// Returns the log file's path below the `cluster` directory.
     pub(super) fn file_path(&self, cluster: &Path, history: HistoryId) -> Path {
         let Self { first, last, until } = self;
         let until = until.to_zoned(TimeZone::UTC).strftime(FILE_TIME_FORMAT);

@@ -13,7 +13,6 @@ use crate::agent::packing::{ChunkStream, UnpackError, decompress_stream};
 /// The maximum accepted line length. etcd recommends requests of at most 10 MiB, which is 14 MiB in base64.
 const MAX_LINE_BYTES: usize = 256 << 20;
 
-/// An error while reading a change log file.
 #[derive(Debug, thiserror::Error)]
 pub enum LogReadError {
     /// Downloading, decrypting or decompressing the file failed.

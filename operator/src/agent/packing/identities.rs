@@ -13,7 +13,6 @@ use crate::{
 /// Larger files in a key directory are skipped.
 const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 
-/// An error while reading the `age` key files.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     #[error("failed to read the secret keys in {0}")]

@@ -33,7 +33,6 @@ impl Recipients {
         (!written.is_empty()).then(|| Ok(Self(parse_recipients(written)?.into()))).transpose()
     }
 
-    /// Encrypts a file that is in memory.
     pub(in super::super) fn encrypt(&self, file: &[u8]) -> io::Result<Vec<u8>> {
         let mut writer = self.encrypting_writer(Vec::new())?;
         writer.write_all(file)?;
@@ -79,7 +78,6 @@ impl Packer {
         Ok(self.packed.take())
     }
 
-    /// Finishes the file and returns the remaining output.
     pub(in super::super) fn finish(mut self) -> io::Result<Vec<u8>> {
         if let Some(compressor) = self.compressor.take() {
             self.write_output(&compressor.finish()?)?;

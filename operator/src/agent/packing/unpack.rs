@@ -46,7 +46,6 @@ impl From<io::Error> for UnpackError {
     }
 }
 
-/// A file's content as a stream of chunks.
 pub(in super::super) type ChunkStream = BoxStream<'static, Result<Bytes, UnpackError>>;
 
 /// Streams a file from the store without decrypting or decompressing it.

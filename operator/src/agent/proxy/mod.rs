@@ -58,7 +58,6 @@ fn without_password(proxy: String) -> String {
     }
 }
 
-/// The rules that select a proxy for each destination.
 #[derive(Clone, Debug)]
 pub(super) struct ProxyRules(Arc<Matcher>);
 
@@ -105,13 +104,11 @@ impl ProxyRules {
     }
 }
 
-/// The error for a proxy variable with an invalid value.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidProxy {
     /// The value is not a URL.
     #[error("{0} is not the address of a proxy, such as http://proxy.example.org:3128")]
     NoAddress(&'static str, #[source] InvalidUri),
-    /// The URL has an unsupported scheme.
     #[error("{0} has the unsupported proxy scheme {1}: use http, https or socks5")]
     Scheme(&'static str, String),
 }

@@ -38,7 +38,6 @@ const QUEUED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 /// The observed state of an EtcdBackup, its cluster and its pod.
 pub struct ObservedBackup<'a> {
     pub backup: &'a EtcdBackup,
-    /// The EtcdCluster that the backup references, if it exists.
     pub cluster: Option<&'a EtcdCluster>,
     /// The current etcd cluster ID, once the cluster has bootstrapped.
     pub cluster_id: Option<&'a String>,
@@ -48,7 +47,6 @@ pub struct ObservedBackup<'a> {
     pub has_image: bool,
 }
 
-/// Parameters of a backup pod to create.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BackupAttempt {
     /// The attempt number, starting at 1.
@@ -60,7 +58,6 @@ pub struct BackupAttempt {
     pub only_found: bool,
 }
 
-/// The next step in reconciling an EtcdBackup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BackupStep {
     pub status: EtcdBackupStatus,
@@ -87,7 +84,6 @@ impl BackupStep {
     }
 }
 
-/// Decides the next step for an EtcdBackup.
 #[must_use]
 pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep {
     let last = seen.backup.status.clone();

@@ -81,7 +81,6 @@ pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 /// The maximum time that the pod cache is expected to take to show a new pod.
 const POD_CACHE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A retryable error in the reconcile of an EtcdBackup.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BackupError {
     #[error(transparent)]
@@ -297,7 +296,6 @@ impl BackupContext {
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
     }
 
-    /// Returns the pod of the last attempt that the status records.
     fn last_attempt_pod(
         &self,
         backup: &EtcdBackup,

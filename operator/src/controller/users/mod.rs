@@ -240,7 +240,6 @@ impl ReconcileRound<'_> {
     }
 }
 
-/// Returns the oldest etcd version that any member runs.
 fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
     observed.reports.values().flatten().filter_map(|it| it.version.parse().ok()).min()
 }
@@ -284,7 +283,6 @@ async fn read_auth_state(
     Ok(found)
 }
 
-/// Writes an EtcdUser's status if it has changed.
 async fn write_user_status(
     context: &ReconcileContext,
     user: &EtcdUser,

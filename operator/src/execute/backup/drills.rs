@@ -92,7 +92,6 @@ impl Executor<'_> {
         })
     }
 
-    /// Whether `backup` is a completed backup of this cluster.
     fn is_own_completed_backup(&self, backup: &EtcdBackup) -> bool {
         let own = Some(self.desired.identity.full_name());
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)

@@ -16,7 +16,6 @@ use crate::{
 /// The minimum time for which the agent stays ready once it has become ready.
 const MIN_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
-/// The state of the log archiver pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ArchiverView {
     pub uid: String,
@@ -111,7 +110,6 @@ impl ContinuousBackupView {
     }
 }
 
-/// Returns the container's most recent termination.
 fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let states = [container.state.as_ref(), container.last_state.as_ref()];
     states.into_iter().flatten().find_map(|it| it.terminated.as_ref())

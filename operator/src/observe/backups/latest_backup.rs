@@ -49,12 +49,10 @@ struct TrackerState {
 }
 
 impl LatestBackups {
-    /// Records the current state of an EtcdBackup.
     pub fn record_backup(&self, backup: &EtcdBackup) {
         self.lock().cluster_entry(backup).record_backup(backup);
     }
 
-    /// Applies an event from the EtcdBackup watch.
     pub fn apply_event(&self, event: &Event<EtcdBackup>) {
         let mut known = self.lock();
         match event {

@@ -94,7 +94,6 @@ fn replaced_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<
     folder.filter(|folder| !in_use.contains(folder))
 }
 
-/// The observed state of a requested restore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreView {
     /// The backup to restore, or why it cannot be used.
@@ -167,7 +166,6 @@ pub enum PreRestoreBackup {
     Awaited { name: String, message: Option<String>, failed: bool },
 }
 
-/// A parsed value of the `restore` annotation.
 #[derive(Debug, PartialEq, Eq)]
 struct ParsedRequest<'a> {
     backup: &'a str,
@@ -238,7 +236,6 @@ fn base_backup_for<'a>(
     before.max_by_key(completed).or_else(|| own.min_by_key(completed))
 }
 
-/// Resolves the restore that is requested for a cluster.
 pub struct RestoreResolver<'a> {
     pub kube: &'a Client,
     pub stores: &'a Stores,
@@ -469,7 +466,6 @@ impl RestoreResolver<'_> {
         })
     }
 
-    /// Resolves the named EtcdBackup to its location in the store.
     async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, SourceError> {
         let namespace = &self.desired.identity.namespace;
         let found = self.backup_api().get_opt(name).await;

@@ -62,7 +62,6 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
 }
 
-/// Whether the plan still needs the seed pods.
 pub(super) fn needs_seeds(plan: &Plan, observed: &Observed) -> bool {
     let has_members = observed.status.cluster_id.is_some() || plan.replicas.is_some();
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))

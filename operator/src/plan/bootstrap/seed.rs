@@ -92,7 +92,6 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     Plan { seeding: first.next_step(), ..Plan::wait(waiting) }
 }
 
-/// Deletes all seed pods, if there are any.
 pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedStep> {
     let seeds = observed.seeds.iter();
     match observed.status.cluster_id {

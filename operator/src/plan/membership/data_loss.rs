@@ -144,7 +144,6 @@ pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
     ExitCause::of(&pod.last_exit.as_ref()?.message)
 }
 
-/// Whether the kubelet reports `CrashLoopBackOff` for the pod.
 pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
     let problem = pod.trouble.as_ref();
     problem.is_some_and(|problem| problem.starts_with("CrashLoopBackOff"))

@@ -23,7 +23,6 @@ pub(crate) const LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 /// The message with which etcd exits when its member ID has been removed.
 const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
 
-/// Resolution of Kubernetes creation timestamps.
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
 /// A learner older than this is promoted without waiting for a second one. etcd's own rule (voters connected for 5 s)

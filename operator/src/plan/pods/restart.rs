@@ -10,7 +10,6 @@ use crate::{
 pub(super) const AWAITING_TEMPLATE_MESSAGE: &str =
     "the StatefulSet controller has seen the new template";
 
-/// Returns the action that restarts the pod at `ordinal`, if that pod exists.
 pub(in crate::plan) fn restart_pod_action(
     observed: &Observed,
     ordinal: u32,

@@ -56,7 +56,6 @@ pub(in crate::plan) fn is_new_outage(observed: &Observed) -> bool {
     before.is_some_and(|before| highest_commit_index(observed).is_some_and(|last| last > before))
 }
 
-/// Returns the highest commit index that any member reports.
 pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
     let serving = observed.reports.values().flatten();
     let serving = serving.filter(|it| !it.learner).map(|it| it.raft_index);

@@ -39,7 +39,6 @@ pub struct QuorumLoss {
 pub struct Survivor {
     pub ordinal: u32,
     pub member: String,
-    /// The etcd member ID.
     pub id: u64,
     /// The Raft term. Unknown if the member does not serve clients.
     pub term: Option<u64>,

@@ -42,7 +42,6 @@ fn is_stopping(observed: &Observed) -> bool {
     replicas == 0 && observed.pods.values().all(|pod| pod.terminating)
 }
 
-/// Whether the first member fails to start on the restored data.
 pub(in crate::plan) fn is_first_member_failing(observed: &Observed) -> bool {
     match observed.pods.get(&0) {
         Some(pod) => pod.trouble.is_some() && !pod.joined && !pod.ready,

@@ -42,7 +42,6 @@ pub const RESTORE_CONTAINER: &str = "restore";
 pub const COPY_CONTAINER: &str = "copy";
 /// The loopback port on which a temporary etcd serves the copied data directory.
 const COPY_READER_PORT: u16 = 12379;
-/// The path of `etcdutl` in the etcd image.
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
@@ -105,7 +104,6 @@ pub fn legacy_backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}")
 }
 
-/// Renders the pod for one attempt of a backup.
 #[must_use]
 pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>) -> Value {
     let name = backup.metadata.name.as_deref().unwrap_or_default();

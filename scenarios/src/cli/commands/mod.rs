@@ -125,7 +125,6 @@ fn non_conflicting_path(preferred: &Path, text: &str) -> PathBuf {
     path
 }
 
-/// Runs the subcommand in `cli` and returns its exit code.
 #[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
     Colorizer::set_color_choice(cli.color);

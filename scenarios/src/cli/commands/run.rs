@@ -140,7 +140,6 @@ pub(super) fn resolve_planted_bug(
     Ok(given.or(named.map_err(|why| bad_input(format!("{}: {why}", entry.name)))?))
 }
 
-/// Rejects incompatible combinations of options.
 fn validate_options(options: &Run) -> Result<(), CommandError> {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
@@ -169,7 +168,6 @@ fn validate_options(options: &Run) -> Result<(), CommandError> {
     Err(bad_input(text))
 }
 
-/// The report and recorded data of a finished run.
 struct FinishedRun {
     report: Report,
     /// The scenario that actually ran, after adapter and version overrides.

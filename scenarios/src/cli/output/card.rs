@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::markup::escape;
 use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
 
-/// Summarizes the outcome of a run in a few words.
 #[must_use]
 pub fn summarize_run(run: &ScoredRun) -> String {
     let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {

@@ -21,7 +21,6 @@ pub fn render_markdown(reports: &[Report], found: &[FuzzFailure], generated: u64
     page + &known_failures_note(&suite)
 }
 
-/// Renders the Markdown summary of a merged campaign.
 pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String {
     let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
     let mut page = format!("### {verdict}: {}\n\n", campaign.headline());

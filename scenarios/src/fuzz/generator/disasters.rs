@@ -38,7 +38,6 @@ const ARCHIVE_TIMEOUT_MS: u64 = 900_000;
 /// would consume the recovery approval.
 const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
-/// The probability that a restore step is repeated right away.
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
 
 /// The probability that a member is partitioned, and so lags, during a backup or log archiving.

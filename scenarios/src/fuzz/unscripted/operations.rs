@@ -49,7 +49,6 @@ const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
     (Operation::RepeatAdvice, 0.3, 1),
 ];
 
-/// The weight of an operation that is defined in the input table.
 const TABLE_OPERATION_WEIGHT: u32 = 2;
 
 impl UnscriptedGenerator {

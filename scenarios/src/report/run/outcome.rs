@@ -51,7 +51,6 @@ pub struct RunResult {
 }
 
 impl RunResult {
-    /// Creates the result of a run that crashed after `took`.
     #[must_use]
     pub fn crashed(reason: String, took: Duration) -> Self {
         let outcome = RunOutcome {

@@ -7,7 +7,6 @@ use chaos::{Observation, observation::Condition, world::CallCounts};
 
 use crate::report::log_capture::{LoggedPlans, take_plans};
 
-/// A compact summary of one cluster observation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSnapshot {
     /// Time since the start of the run.

@@ -147,7 +147,6 @@ pub(super) fn parse_major_minor(version: &str) -> Option<(u16, u16)> {
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
-/// The reason of the `Degraded` condition while it is true.
 pub(super) fn degraded_reason(resource: &ObservedCluster) -> Option<&str> {
     let mut conditions = resource.conditions.iter();
     Some(&conditions.find(|it| it.kind == "Degraded" && it.holds == Some(true))?.reason)

@@ -46,7 +46,6 @@ pub struct ActionDefinition {
     ///
     /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
-    /// The action's effect on the cluster's data.
     pub data: DataEffect,
     /// Whether the action edits one of the operator's objects directly, and so only applies if that object exists.
     pub is_manual_edit: bool,
@@ -91,7 +90,6 @@ pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
     all.into_iter().chain([generic::ACTIONS]).flatten().copied()
 }
 
-/// A user action with its arguments.
 #[derive(Clone, Debug)]
 pub struct UserAction {
     pub row: &'static ActionDefinition,
@@ -162,7 +160,6 @@ impl UserAction {
         self.values.iter().find_map(is_it)
     }
 
-    /// Returns the user-owned object that this action names, if any.
     #[must_use]
     pub fn user_object(&self) -> Option<UserObject> {
         match &self.values[..] {

@@ -18,7 +18,6 @@ use super::{
 };
 pub use crate::compat::scenario_sentence::*;
 
-/// A section of a scenario file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FileSection {
     /// Before the first step.
@@ -38,7 +37,6 @@ pub enum Statement {
     Planted(String),
     /// The scenario is a known failure; the text says where it is tracked.
     Known(String),
-    /// Clients connect over TLS.
     Tls,
     /// The spec sets no database quota, so the quota follows the volume size.
     QuotaFollows,
@@ -54,7 +52,6 @@ pub enum Statement {
     /// Actions may overlap in any way, and the oracles check the result.
     Unscripted,
     Step(String),
-    /// Starts the `finally` section.
     Finally,
     Do(Action),
     Expect(Expectation),
@@ -158,7 +155,6 @@ pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
     written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])
 }
 
-/// Returns the duration if it is the only value.
 fn single_duration(values: &[Value]) -> Option<Span> {
     if let [Value::Span(span)] = values { Some(*span) } else { None }
 }

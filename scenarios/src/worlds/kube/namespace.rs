@@ -153,7 +153,6 @@ async fn create_temp_namespace(namespaces: &Api<Namespace>) -> Result<String, ku
     Ok(created.metadata.name.unwrap_or_default())
 }
 
-/// Treats 404 Not Found as a successful deletion.
 fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),

@@ -35,7 +35,6 @@ use super::{ReachChoice, connection::Connection, port_forward::PortForwarder};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
-/// The connection timeout of test clients.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]

@@ -15,10 +15,8 @@ use crate::scenario::{
     kubernetes_setup::{CONTROL_PLANE_SENTENCE, add_on_sentences, volume_topology_sentence},
 };
 
-/// Provisioners of node-local volumes.
 const LOCAL_PROVISIONERS: [&str; 3] =
     ["rancher.io/local-path", "topolvm.io", "local.csi.openebs.io"];
-/// Provisioners of zonal volumes.
 const ZONAL_PROVISIONERS: [&str; 3] =
     ["ebs.csi.aws.com", "pd.csi.storage.gke.io", "disk.csi.azure.com"];
 

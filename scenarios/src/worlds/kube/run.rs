@@ -121,7 +121,6 @@ async fn run_with_cleanup(
     outcome.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Creates the world and the user for a run in its namespace.
 async fn set_up_world(
     options: &KubeOptions,
     commands: &HostCommandTable,

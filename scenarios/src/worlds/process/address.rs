@@ -48,7 +48,6 @@ impl PodIpAllocator {
         Some(Ipv4Addr::new(10, 244, subnet.third, host))
     }
 
-    /// Returns `address` to the free pool.
     pub(super) fn release(&mut self, address: Ipv4Addr) {
         let [_, _, third, host] = address.octets();
         for subnet in self.nodes.values_mut().filter(|subnet| subnet.third == third) {

@@ -31,7 +31,6 @@ impl BindMount {
     }
 }
 
-/// Returns the host path of the container path `path`.
 pub(super) fn host_path(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }

@@ -49,7 +49,6 @@ impl DnsServer {
         Ok(Self { names })
     }
 
-    /// Replaces the resolver that answers queries.
     pub(super) fn set_resolver(&self, names: Arc<dyn Resolve>) {
         *self.names.lock() = Some(names);
     }

@@ -15,10 +15,8 @@ use super::{
     libraries,
 };
 
-/// Path of the etcd executable in the image.
 pub(super) const ETCD_PATH: &str = "/usr/local/bin/etcd";
 
-/// Working directory of a container.
 pub(super) const WORKING_DIR: &str = "/var/lib/etcd/";
 
 /// Default environment of the image. The container's `env` overrides it.

@@ -23,7 +23,6 @@ use super::address::{CLUSTER_DNS, GATEWAY};
 /// Interface index of loopback in every network namespace.
 const LOOPBACK_INDEX: u32 = 1;
 
-/// The network namespace of one pod.
 #[derive(Debug)]
 pub(super) struct PodNetwork {
     namespace: OwnedFd,

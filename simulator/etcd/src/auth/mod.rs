@@ -77,7 +77,6 @@ pub(super) struct Permission {
     pub(super) range_end: Vec<u8>,
 }
 
-/// A replicated change to the auth store.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct AuthChange {
     #[prost(oneof = "AuthOp", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
@@ -151,12 +150,10 @@ impl AuthStore {
         self.changes + 1
     }
 
-    /// Returns the caller identified by the certificate common name `name`.
     pub(super) fn authenticate_certificate(&self, name: &str) -> AuthInfo {
         AuthInfo { user: name.to_owned(), revision: self.revision() }
     }
 
-    /// Returns the caller that `token` was issued to.
     pub(super) fn authenticate_token(&self, token: &str) -> AuthResult<AuthInfo> {
         let token = token.trim_start_matches("Bearer ");
         let user = self.logins.get(token).ok_or(AuthFailure::BadToken)?;

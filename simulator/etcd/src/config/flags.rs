@@ -46,14 +46,12 @@ const COMMON_FLAGS: &[&str] = &[
     "wal-dir"
 ];
 
-/// Flags that etcd 3.6 removed.
 #[rustfmt::skip]
 const FLAGS_REMOVED_IN_3_6: &[&str] = &[
     "enable-v2", "experimental-enable-v2v3", "proxy", "proxy-dial-timeout", "proxy-failure-wait",
     "proxy-read-timeout", "proxy-refresh-interval", "proxy-write-timeout"
 ];
 
-/// Flags that etcd 3.6 added.
 #[rustfmt::skip]
 const FLAGS_ADDED_IN_3_6: &[&str] = &[
     "bootstrap-defrag-threshold-megabytes", "compact-hash-check-time", "compaction-batch-limit",

@@ -147,7 +147,6 @@ impl Config {
         Ok(())
     }
 
-    /// Returns the election timeout in heartbeat ticks.
     pub(super) fn election_ticks(&self) -> usize {
         let ticks = self.election.as_millis() / self.heartbeat.as_millis().max(1);
         usize::try_from(ticks).unwrap_or(usize::MAX)

@@ -14,7 +14,6 @@ const DURATION_UNITS: &[(&str, f64)] = &[
     ("h", 3600.0),
 ];
 
-/// The retention policy of auto-compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AutoCompaction {
     /// Periodic mode: compacts history older than this.

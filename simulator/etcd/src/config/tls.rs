@@ -15,7 +15,6 @@ pub(crate) struct PeerTls {
     pub(crate) client: (String, String),
 }
 
-/// The paths of the TLS files for a listener.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerTls {
     pub(crate) certificate: String,

@@ -125,7 +125,6 @@ pub(crate) fn decode_change(entry: &Entry) -> (ConfChange, Change, u64) {
     (raw, change, context.request)
 }
 
-/// Encodes a membership change as a Raft `ConfChange`.
 pub(crate) fn encode_change(change: &Change, request: u64) -> ConfChange {
     let (kind, node_id, member) = match change {
         Change::Add(member) if member.is_learner => {

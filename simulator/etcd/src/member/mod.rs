@@ -107,11 +107,12 @@ pub(super) struct Effects {
 /// The reason why a running member exits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// The member was removed from the cluster.
     Removed,
     /// The member's log lacks entries that it had acknowledged to the leader.
-    LogLost { commit: u64, last: u64 },
-    /// A write to the full disk failed.
+    LogLost {
+        commit: u64,
+        last: u64,
+    },
     DiskFull,
     /// The cluster version is a later minor release than this member's.
     LeftBehind(Version),
@@ -327,14 +328,12 @@ impl Member {
         self.advance(now);
     }
 
-    /// Records that the stream from `peer` is connected.
     pub(super) fn link_up(&mut self, peer: u64, version: Version, now: Duration) {
         self.ticks.mark_busy(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
         self.links.insert(peer, PeerLink { since, version });
     }
 
-    /// Records that the stream from `peer` is disconnected.
     pub(super) fn link_down(&mut self, peer: u64, now: Duration) {
         if self.links.remove(&peer).is_none() {
             return;
@@ -353,7 +352,6 @@ impl Member {
         }
     }
 
-    /// Reports to Raft that a snapshot was sent to `peer`.
     pub(super) fn report_snapshot_sent(&mut self, peer: u64, now: Duration) {
         self.raft.report_snapshot(peer, true);
         self.advance(now);

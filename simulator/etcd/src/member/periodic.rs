@@ -68,7 +68,6 @@ impl Member {
         self.leases.min_ttl
     }
 
-    /// Renews a lease on the leader.
     pub(crate) fn renew_lease(&mut self, id: i64, now: Duration) -> Result<i64, Failure> {
         if !self.is_leader() {
             return Err(Failure::NotLeader);

@@ -35,7 +35,6 @@ impl Member {
         if enough { Ok(()) } else { Err(Failure::Unhealthy) }
     }
 
-    /// Checks that member `id` can be removed now.
     pub(crate) fn may_remove(&self, id: u64, now: Duration) -> Result<(), Failure> {
         if !self.config.strict_reconfig || self.state.members.is_learner(id) {
             return Ok(());

@@ -63,7 +63,6 @@ impl Member {
     }
 }
 
-/// Encodes `state` as a Raft snapshot at the given index and term.
 pub(crate) fn encode_snapshot(state: &ReplicatedState, index: u64, term: u64) -> Snapshot {
     let mut snapshot = Snapshot { data: state.to_dump().encode_to_vec(), ..Snapshot::default() };
     let metadata = snapshot.mut_metadata();
@@ -73,7 +72,6 @@ pub(crate) fn encode_snapshot(state: &ReplicatedState, index: u64, term: u64) ->
     snapshot
 }
 
-/// Decodes the applied state from a Raft snapshot.
 pub(crate) fn decode_snapshot(snapshot: &Snapshot) -> ReplicatedState {
     let dump = StateDump::decode(snapshot.data.as_slice())
         .expect("a snapshot should decode: members only send complete snapshots that they encoded");

@@ -20,7 +20,6 @@ const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// The number of ticks between wake-ups of a member that has no timer pending.
 const IDLE_WAKE_TICKS: u64 = 50;
 
-/// The Raft tick schedule of one member.
 #[derive(Debug)]
 pub(super) struct TickSchedule {
     heartbeat: Duration,
@@ -28,7 +27,6 @@ pub(super) struct TickSchedule {
     last: Duration,
     /// The ticks remaining until the planned wake-up. Any time beyond them means that the process was frozen.
     planned: u64,
-    /// The number of ticks so far.
     count: u64,
     /// The time of the last non-routine message or link change.
     busy_at: Duration,
@@ -54,7 +52,6 @@ impl TickSchedule {
         }
     }
 
-    /// Skips all ticks that are due.
     fn skip_due_ticks(&mut self, now: Duration) {
         let missed = now.saturating_sub(self.last).as_micros() / self.heartbeat.as_micros().max(1);
         self.last += self.heartbeat * u32::try_from(missed).unwrap_or(u32::MAX);

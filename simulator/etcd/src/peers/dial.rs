@@ -75,7 +75,6 @@ pub(super) async fn maintain_stream(
     }
 }
 
-/// Why a stream ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum StreamEnd {
     Lost(io::ErrorKind),

@@ -28,7 +28,6 @@ pub(super) use snapshot_transfer::send_if_large as start_large_snapshot;
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;
 
-/// A member's connections to its peers.
 pub(super) struct Peers {
     own: u64,
     cluster: u64,
@@ -179,7 +178,6 @@ impl Peers {
         Some(receiver)
     }
 
-    /// Whether a stream is open for sending messages to `peer`.
     fn has_outgoing_stream(&self, peer: u64) -> bool {
         let table = self.table.lock();
         let outbox = table.get(&peer).and_then(|peer| peer.outbox.as_ref());

@@ -20,7 +20,6 @@ pub(crate) enum RequestKind {
     /// Asks the peer to receive the sender's Raft messages on this connection.
     Post,
     Members,
-    /// Requests the peer's etcd version.
     Version,
     /// Asks the leader to promote the learner with this ID.
     Promote(u64),
@@ -36,7 +35,6 @@ pub(crate) enum RequestKind {
     HashAtRevision(i64),
 }
 
-/// A peer's response to a [`RequestKind`].
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum PeerResponse {
     /// The connection was accepted and stays open for streaming.
@@ -217,7 +215,6 @@ pub(crate) async fn write_frame(
     stream.flush().await
 }
 
-/// Reads one frame and returns its body.
 pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).await?;
@@ -230,7 +227,6 @@ pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     Ok(body)
 }
 
-/// Reads one frame and decodes it as a protobuf message.
 pub(crate) async fn read_message<M: prost::Message + Default>(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<M> {

@@ -27,7 +27,6 @@ use crate::{
 type HttpRequest = http::Request<Incoming>;
 type HttpResponse = http::Response<Body>;
 
-/// Path prefix of the Auth service's methods.
 pub(super) const AUTH_PATH_PREFIX: &str = "/etcdserverpb.Auth/";
 
 /// The auth token from a request's metadata, if any.
@@ -147,7 +146,6 @@ struct AuthStatusResponse {
     revision: u64,
 }
 
-/// Serves one unary gRPC call with the handler `respond`.
 async fn serve_unary<A, B, F, T>(request: HttpRequest, respond: F) -> HttpResponse
 where
     A: Message + Default + 'static,
@@ -160,7 +158,6 @@ where
 }
 
 impl GrpcApi {
-    /// Routes a request to its method of the Auth service.
     pub(super) async fn route_auth(&self, request: HttpRequest) -> HttpResponse {
         let path = request.uri().path().to_owned();
         match path.strip_prefix(AUTH_PATH_PREFIX).unwrap_or_default() {

@@ -26,7 +26,6 @@ use auth_service::{AUTH_PATH_PREFIX, Credentials};
 use super::{failure::Failure, member::Member, server::Server};
 
 type RpcResult<T> = Result<tonic::Response<T>, Status>;
-/// A stream of gRPC responses.
 type ResponseStream<T> = Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
 /// Implements etcd's gRPC services for one member.
@@ -37,7 +36,6 @@ pub(super) struct GrpcApi {
     client: Option<String>,
 }
 
-/// The members that serve a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ServedBy {
     All,
@@ -54,7 +52,6 @@ impl GrpcApi {
         Self { client, ..self }
     }
 
-    /// Routes a request to its gRPC service.
     pub(super) async fn route(&self, request: Request<Incoming>) -> Response<Body> {
         let path = request.uri().path().to_owned();
         let service = path.split('/').nth(1).unwrap_or_default();
@@ -129,7 +126,6 @@ impl GrpcApi {
         })
     }
 
-    /// Returns a response header with the current revision.
     fn header_with_revision(&self) -> Option<PbResponseHeader> {
         self.header_for_applied(None)
     }

@@ -78,7 +78,6 @@ struct Watcher {
     progress: Option<bool>,
 }
 
-/// Signals that the watch stream has ended.
 struct StreamClosed;
 
 impl WatchSession {

@@ -48,9 +48,7 @@ pub(super) struct Server {
     leader: watch::Sender<u64>,
     revision: watch::Sender<i64>,
     draining: watch::Sender<bool>,
-    /// Whether the database is being defragmented.
     defragmenting: watch::Sender<bool>,
-    /// Whether the server has started serving clients.
     serves: AtomicBool,
 }
 
@@ -93,7 +91,6 @@ impl Server {
         self.spawn_maintenance_tasks();
     }
 
-    /// Marks the server as serving clients.
     pub(super) fn mark_serving(self: &Arc<Self>) {
         self.serves.store(true, Ordering::Relaxed);
         self.process.register_server(self);
@@ -107,7 +104,6 @@ impl Server {
         &self.peers
     }
 
-    /// Subscribes to changes of the store's revision.
     pub(super) fn subscribe_revisions(&self) -> watch::Receiver<i64> {
         self.revision.subscribe()
     }

@@ -22,7 +22,6 @@ pub(super) use txn::{
     referenced_leases as txn_leases,
 };
 
-/// Size of an empty database in bytes.
 const EMPTY_DATABASE_BYTES: i64 = 20_480;
 const KEY_OVERHEAD_BYTES: usize = 64;
 
@@ -33,7 +32,6 @@ struct HistoryPosition {
     position: i64,
 }
 
-/// One version of a key.
 #[derive(Clone, Debug, PartialEq)]
 struct KeyVersion {
     kv: PbKeyValue,
@@ -171,7 +169,6 @@ impl Store {
             .collect()
     }
 
-    /// Returns the live keys attached to a lease.
     pub(super) fn keys_with_lease(&self, lease: i64) -> Vec<Vec<u8>> {
         let live =
             self.index.values().filter_map(|history| self.live_version_at(history, self.revision));

@@ -129,7 +129,6 @@ pub(crate) fn referenced_leases(request: &PbTxnRequest) -> Vec<i64> {
 }
 
 impl Store {
-    /// Runs a read-only transaction.
     pub(crate) fn read_txn(&self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
         // Nothing is written, so the copy shows the same revision as the original.
         self.clone().write().txn(request)

@@ -26,7 +26,6 @@ async fn start_large_cluster_with_learner(world: &mut World) -> u64 {
     id.expect("the new member")
 }
 
-/// Retries promoting the learner until it succeeds.
 async fn promote_with_retries(world: &World, learner: u64) {
     let mut client = world.client("m0").await;
     loop {

@@ -13,7 +13,6 @@ use crate::{failure::Failure, member::Member, server::Server, state::ALARM_NO_SP
 
 type HttpResponse = Response<String>;
 
-/// The kind of port that a request arrived on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PortKind {
     Clients,
@@ -93,7 +92,6 @@ impl ReadMode {
     }
 }
 
-/// The query string of a URL.
 struct Query<'a>(&'a str);
 
 impl Query<'_> {

@@ -15,7 +15,6 @@ const HTTP2_PREFACE: [u8; 3] = *b"PRI";
 /// The first byte of a TLS handshake record (RFC 8446, 5.1).
 const TLS_HANDSHAKE_BYTE: u8 = 0x16;
 
-/// The protocol detected on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
     Grpc,

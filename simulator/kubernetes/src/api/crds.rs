@@ -61,7 +61,6 @@ impl ApiServer {
         Ok(())
     }
 
-    /// Returns the validation errors of a custom resource.
     pub(super) fn validate_custom(
         &self,
         r: &Resource,

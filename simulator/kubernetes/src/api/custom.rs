@@ -17,7 +17,6 @@ pub(crate) struct CustomKind {
     definition: Arc<Value>,
 }
 
-/// One served version of a custom kind.
 pub(crate) struct CustomVersion {
     pub(crate) resource: Arc<Resource>,
     pub(crate) is_storage: bool,

@@ -10,7 +10,6 @@ use super::resource::Resource;
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
-    /// HTTP status code.
     pub code: u16,
     /// Machine-readable reason, for example `NotFound`; empty when the real server gives none.
     pub reason: &'static str,
@@ -84,14 +83,12 @@ fn with_detail(what: &str, detail: impl Display) -> String {
 }
 
 impl ApiError {
-    /// Creates a 404 `NotFound` error for a missing object.
     #[must_use]
     pub fn not_found(resource: &Resource, name: &str) -> Self {
         Self::new(404, "NotFound", format!("{resource} \"{name}\" not found"))
             .with_object_details(resource, name)
     }
 
-    /// Creates a 404 `NotFound` error for an unknown API path.
     #[must_use]
     pub fn unknown_path() -> Self {
         Self::new(404, "NotFound", "the server could not find the requested resource")
@@ -104,14 +101,12 @@ impl ApiError {
             .with_object_details(resource, name)
     }
 
-    /// Creates a 409 `Conflict` error, for example for a failed precondition.
     #[must_use]
     pub fn conflict(resource: &Resource, name: &str, why: impl Display) -> Self {
         let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {why}");
         Self::new(409, "Conflict", message).with_object_details(resource, name)
     }
 
-    /// Creates the 409 `Conflict` error for a stale `resourceVersion`.
     #[must_use]
     pub fn stale_resource_version(resource: &Resource, name: &str) -> Self {
         let why = "the object has been modified; please apply your changes to the latest version and try again";
@@ -124,7 +119,6 @@ impl ApiError {
             .with_object_details(resource, name)
     }
 
-    /// Creates a 422 `Invalid` error from field validation errors.
     #[must_use]
     pub fn invalid(resource: &Resource, name: &str, causes: &[StatusCause]) -> Self {
         let mut texts: Vec<String> = Vec::new();
@@ -155,14 +149,12 @@ impl ApiError {
         Self { warnings, ..self }
     }
 
-    /// Creates a 405 error for a method that the resource does not support.
     #[must_use]
     pub fn method_not_allowed() -> Self {
         let message = "the server does not allow this method on the requested resource";
         Self::new(405, "MethodNotAllowed", message).with_details(json!({}))
     }
 
-    /// Creates a 415 error for an unsupported content type.
     #[must_use]
     pub fn unsupported_media_type(accepted: &str) -> Self {
         let message = format!(
@@ -253,7 +245,6 @@ impl ApiError {
         self.reason == "Conflict"
     }
 
-    /// Returns the `Status` object to send to the client.
     #[must_use]
     pub fn to_status(&self) -> Value {
         let mut status = json!({

@@ -42,7 +42,6 @@ impl JsonPath {
         Some(Self(steps))
     }
 
-    /// Returns all values in `root` that the path matches.
     pub(crate) fn find<'a>(&self, root: &'a Value) -> Vec<&'a Value> {
         let mut found = vec![root];
         for step in &self.0 {

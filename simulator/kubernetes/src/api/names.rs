@@ -12,7 +12,6 @@ const INVALID_LABEL_1035_MESSAGE: &str = "a DNS-1035 label must consist of lower
 const SUFFIX_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 const MAX_PREFIX_LENGTH: usize = 63 - 5;
 
-/// Returns the validation error if `name` is not a DNS-1123 subdomain.
 pub(super) fn check_dns_subdomain(name: &str) -> Option<String> {
     if name.len() > 253 {
         return Some("must be no more than 253 characters".to_owned());
@@ -20,7 +19,6 @@ pub(super) fn check_dns_subdomain(name: &str) -> Option<String> {
     (!name.split('.').all(is_label)).then(|| INVALID_SUBDOMAIN_MESSAGE.to_owned())
 }
 
-/// Returns the validation error if `name` is not a DNS-1123 label.
 pub(super) fn check_dns_label(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());

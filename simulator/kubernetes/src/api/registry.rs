@@ -60,7 +60,6 @@ impl Registry {
         self.custom.get(r.id.as_ref())?.version(r)
     }
 
-    /// Returns the custom kind that the CRD `name` defines.
     pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomKind> {
         self.custom.get(name).map(Arc::as_ref)
     }

@@ -21,7 +21,6 @@ pub struct Resource {
     pub version: StaticStr,
     /// Plural name, as used in URL paths.
     pub plural: StaticStr,
-    /// Singular name, as accepted by kubectl.
     pub singular: StaticStr,
     pub kind: StaticStr,
     /// Short names for kubectl, such as `sts`.

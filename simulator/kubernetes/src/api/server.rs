@@ -19,7 +19,6 @@ use super::{
     storage::store::{ChurnCount, Store},
 };
 
-/// Identifies the container whose log is requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogRequest {
     pub namespace: String,
@@ -150,7 +149,6 @@ impl ApiServer {
         self.store.revision()
     }
 
-    /// Returns a receiver that is notified of each new store revision.
     #[must_use]
     pub fn subscribe_revisions(&self) -> watch::Receiver<u64> {
         self.store.subscribe_revisions()

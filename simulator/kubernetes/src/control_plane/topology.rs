@@ -12,7 +12,6 @@ pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// The node label that holds the node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// The volume and node topology of a simulated cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClusterTopology {
     /// The topology of the volumes that the default StorageClass provisions.
@@ -40,7 +39,6 @@ impl VolumeTopology {
         (Self::Zone, "simulated.kubernetes.io/zonal-volumes", ZONE_LABEL),
     ];
 
-    /// Returns the StorageClass provisioner for volumes with this topology.
     #[must_use]
     pub fn provisioner(self) -> &'static str {
         let found = Self::PROVISIONERS.iter().find(|(topology, ..)| *topology == self);
@@ -59,7 +57,6 @@ pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
     Some(json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [requirement]}]}}))
 }
 
-/// Whether `volume` is on a local disk of `node`.
 #[must_use]
 pub fn is_local_to_node(volume: &Value, node: &str) -> bool {
     let terms = volume.items("/spec/nodeAffinity/required/nodeSelectorTerms");

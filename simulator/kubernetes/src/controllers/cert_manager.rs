@@ -43,7 +43,6 @@ pub fn crds() -> [Value; 2] {
     })
 }
 
-/// A PEM certificate and its private key.
 #[derive(Clone)]
 pub struct PemKeyPair {
     pub certificate: String,

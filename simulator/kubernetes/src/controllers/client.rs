@@ -56,7 +56,6 @@ impl<'a> ControllerClient<'a> {
         self.now
     }
 
-    /// Returns read-only access to the API server.
     #[must_use]
     pub fn api(&self) -> &ApiServer {
         self.api
@@ -85,7 +84,6 @@ impl<'a> ControllerClient<'a> {
         self.update_subresource(resource, "", object)
     }
 
-    /// Replaces the status of an object.
     pub fn update_status(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         self.update_subresource(resource, "status", object)
     }
@@ -171,12 +169,10 @@ impl<'a> ControllerClient<'a> {
         self.update(resource, released)
     }
 
-    /// Records a normal event about an object.
     pub fn record_event(&mut self, about: &Value, reason: &str, message: &str) {
         self.recorder.record(self.api, self.now, about, ("Normal", reason), message);
     }
 
-    /// Records a warning event about an object.
     pub fn record_warning(&mut self, about: &Value, reason: &str, message: &str) {
         self.recorder.record(self.api, self.now, about, ("Warning", reason), message);
     }
@@ -193,7 +189,6 @@ impl<'a> ControllerClient<'a> {
         self.recorder.record_for_field(self.api, self.now, pod, &field, (kind, reason), message);
     }
 
-    /// Adds a line to the trace.
     pub fn trace(&mut self, what: impl Display) {
         self.notes.push(TraceEntry { who: self.who.clone(), what: what.to_string() });
     }

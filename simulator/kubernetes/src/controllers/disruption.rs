@@ -24,7 +24,6 @@ pub use crate::compat::controllers_disruption::*;
 /// How long an evicted pod stays in `disruptedPods` if it is not deleted.
 const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-/// The controller that updates the status of each PodDisruptionBudget.
 #[derive(Debug, Default)]
 pub struct DisruptionController;
 

@@ -26,7 +26,6 @@ pub enum EventStyle {
     Series,
 }
 
-/// Records the events of one component.
 #[derive(Debug)]
 pub struct EventRecorder {
     component: String,

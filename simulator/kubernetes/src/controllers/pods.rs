@@ -18,13 +18,11 @@ pub fn is_finished(pod: &Value) -> bool {
     matches!(phase(pod), "Succeeded" | "Failed")
 }
 
-/// Whether the pod's `Ready` condition is `True`.
 #[must_use]
 pub fn is_ready(pod: &Value) -> bool {
     pod.condition_is_true("Ready")
 }
 
-/// Whether the pod is `Running` and ready.
 #[must_use]
 pub fn is_running_and_ready(pod: &Value) -> bool {
     phase(pod) == "Running" && is_ready(pod)
@@ -44,7 +42,6 @@ pub fn is_available(pod: &Value, min_ready: i64, now: Timestamp) -> bool {
     is_ready(pod) && (min_ready == 0 || available_at(pod, min_ready).is_some_and(|at| at <= now))
 }
 
-/// The node that the pod is bound to.
 #[must_use]
 pub fn node_name(pod: &Value) -> Option<&str> {
     pod["spec"]["nodeName"].as_str().filter(|name| !name.is_empty())
@@ -56,7 +53,6 @@ pub fn ip(pod: &Value) -> Option<&str> {
     pod["status"]["podIP"].as_str().filter(|ip| !ip.is_empty())
 }
 
-/// Returns the names of the PVCs in the pod's volumes.
 pub fn claim_names(pod: &Value) -> impl Iterator<Item = &str> {
     pod.items("/spec/volumes")
         .iter()

@@ -38,7 +38,6 @@ pub enum Requeue {
 }
 
 impl Requeue {
-    /// Returns the earlier of two requeue times.
     #[must_use]
     pub fn earliest(self, other: Self) -> Self {
         match (self, other) {
@@ -48,7 +47,6 @@ impl Requeue {
     }
 }
 
-/// The work queue of one controller.
 #[derive(Debug, Default)]
 pub struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
@@ -114,7 +112,6 @@ impl WorkQueue {
         if again_first { self.again.pop(now) } else { self.changed.pop(now) }
     }
 
-    /// Returns the earliest time at which a key is due.
     #[must_use]
     pub fn next_due_time(&self) -> Option<Timestamp> {
         self.changed.next_due_time().into_iter().chain(self.again.next_due_time()).min()

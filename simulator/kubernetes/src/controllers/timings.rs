@@ -15,7 +15,6 @@ pub struct Delay {
 }
 
 impl Delay {
-    /// Creates a delay range from bounds in milliseconds.
     #[must_use]
     pub const fn millis(least: i64, most: i64) -> Self {
         Self { least: SignedDuration::from_millis(least), most: SignedDuration::from_millis(most) }

@@ -32,13 +32,11 @@ pub(super) struct WaitingReason {
     pub(super) message: String,
 }
 
-/// The kubelet's state for one container.
 #[derive(Debug)]
 pub(super) struct ContainerWorker {
     pub(super) name: String,
     pub(super) state: RuntimeState,
     pub(super) restarts: u32,
-    /// The time at which the container is scheduled to start.
     pub(super) start_at: Option<Timestamp>,
     /// The time at which the container is killed if it has not stopped.
     pub(super) kill_at: Option<Timestamp>,
@@ -92,7 +90,6 @@ impl ContainerWorker {
         }
     }
 
-    /// Returns the container's ID if it is running.
     pub(super) fn running_id(&self) -> Option<ContainerId> {
         match &self.state {
             RuntimeState::Running { id, .. } => Some(*id),

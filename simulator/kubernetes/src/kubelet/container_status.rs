@@ -22,7 +22,6 @@ pub enum TerminationCause {
     Lost,
 }
 
-/// The result of a terminated container run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerExit {
     pub id: ContainerId,
@@ -52,7 +51,6 @@ pub enum ReportedState {
     Terminated(ContainerExit),
 }
 
-/// One container as its kubelet sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerView {
     pub state: ReportedState,

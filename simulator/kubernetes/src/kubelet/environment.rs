@@ -45,7 +45,6 @@ pub enum ContainerConfigError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodAddresses {
     pub pod_ip: String,
-    /// The IP address of the pod's node.
     pub host_ip: String,
 }
 

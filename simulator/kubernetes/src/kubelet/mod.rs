@@ -56,7 +56,6 @@ pub enum Power {
     KubeletDown,
     /// The kubelet runs, but does not refresh mounted ConfigMaps and Secrets.
     OldFiles,
-    /// The machine is off.
     Off,
 }
 
@@ -72,7 +71,6 @@ struct PodLocation {
     pod_uid: String,
 }
 
-/// One node's kubelet.
 struct Kubelet {
     node: NodeInfo,
     power: Power,
@@ -86,7 +84,6 @@ struct Kubelet {
     missed: Vec<Observation>,
 }
 
-/// All kubelets of a cluster.
 pub struct Kubelets {
     timings: Timings,
     draw: DelaySampler,
@@ -107,7 +104,6 @@ pub struct ContainerRuns {
 }
 
 impl Kubelets {
-    /// Creates a set of kubelets with no nodes.
     #[must_use]
     pub fn new(timings: Timings, seed: u64) -> Self {
         Self {

@@ -25,7 +25,6 @@ use crate::{
 /// Delay before a failed pod sync is retried: 10 s plus up to 50 % jitter.
 pub(super) const SYNC_RETRY_DELAY: Delay = Delay::millis(10_000, 15_000);
 
-/// The lifecycle stage of a pod on its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PodStage {
     /// The pod's volumes are not mounted yet.
@@ -44,7 +43,6 @@ pub(super) enum PodStage {
     Gone,
 }
 
-/// The kubelet's state for one pod.
 #[derive(Debug)]
 pub(super) struct PodWorker {
     pub(super) pod: Arc<Value>,
@@ -67,7 +65,6 @@ pub(super) struct PodWorker {
 }
 
 impl PodWorker {
-    /// Creates the worker for a pod that was bound to this node.
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
         let stage_at = context.time_after(context.timings.mount);
@@ -366,7 +363,6 @@ impl PodWorker {
         had_sandbox
     }
 
-    /// Returns the index of the running container with this ID.
     pub(super) fn container_index(&mut self, id: ContainerId) -> Option<usize> {
         self.containers.iter().position(|container| container.running_id() == Some(id))
     }

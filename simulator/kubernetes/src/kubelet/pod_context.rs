@@ -23,7 +23,6 @@ pub(super) struct PodContext<'a, 'b> {
     pub(super) token: &'a mut u64,
 }
 
-/// The properties of the node that a kubelet runs on.
 #[derive(Clone, Debug)]
 pub(super) struct NodeInfo {
     pub(super) name: String,

@@ -20,7 +20,6 @@ pub enum ProbeKind {
 }
 
 impl ProbeKind {
-    /// Returns the name of the probe's field in a container spec.
     #[must_use]
     pub fn spec_field(self) -> &'static str {
         match self {
@@ -117,7 +116,6 @@ impl ProbeSettings {
     }
 }
 
-/// Returns the port and HTTP path that a probe requests.
 fn port_and_path<'a>(
     spec: &'a Value,
     field: &'static str,
@@ -293,7 +291,6 @@ impl Probe {
         self.in_flight = None;
     }
 
-    /// Whether this container has passed the probe.
     #[must_use]
     pub fn has_passed(&self, container: ContainerId) -> bool {
         self.container == Some(container) && self.verdict == Some(true)

@@ -250,7 +250,6 @@ impl PodWorker {
         false
     }
 
-    /// Handles the exit of a container's process.
     pub(super) fn handle_exit(
         &mut self,
         id: ContainerId,
@@ -282,7 +281,6 @@ impl PodWorker {
         self.schedule_teardown_if_stopped(context);
     }
 
-    /// Handles the result of a probe attempt.
     pub(super) fn handle_probe_result(
         &mut self,
         id: ContainerId,

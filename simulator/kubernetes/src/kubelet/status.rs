@@ -10,7 +10,6 @@ use super::container_status::{ContainerView, ReportedState, container_status};
 pub use crate::compat::kubelet_status::*;
 use crate::controllers::object::{Meta, set_condition, timestamp_to_json};
 
-/// A pod as its kubelet sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodView {
     /// The init containers, in spec order.
@@ -19,9 +18,7 @@ pub struct PodView {
     pub containers: Vec<ContainerView>,
     /// The pod IP. It is kept after the pod terminates.
     pub ip: Option<String>,
-    /// Whether the pod's sandbox exists.
     pub sandbox: bool,
-    /// The IP address of the pod's node.
     pub host_ip: String,
     /// The time at which the kubelet accepted the pod (`startTime`).
     pub start: Timestamp,

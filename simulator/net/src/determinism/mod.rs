@@ -67,7 +67,6 @@ pub enum NotDeterministic {
 /// Configuration for [`simulate_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimulationOptions {
-    /// The seed from which all randomness is derived.
     pub seed: Seed,
     pub net: SimNetOptions,
     /// The maximum number of trace lines kept in memory. The trace hash also covers dropped lines.

@@ -26,7 +26,6 @@ use crate::{
     hosts::{Boot, RunState},
 };
 
-/// The registry of all open sockets of a loopback network.
 #[derive(Default)]
 pub(super) struct SocketRegistry(Mutex<RegistryState>);
 
@@ -61,7 +60,6 @@ impl SocketRegistry {
         self.open_sockets().iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.mute());
     }
 
-    /// Wakes all tasks that are blocked on a socket.
     pub(super) fn wake_all(&self) {
         self.open_sockets().iter().for_each(|socket| socket.wake());
     }

@@ -122,7 +122,6 @@ impl Links {
         }
     }
 
-    /// Returns the arrival time of the next packet.
     pub(super) fn next_arrival(&self) -> Option<Instant> {
         self.in_flight.first_key_value().map(|((at, _), _)| *at)
     }

@@ -45,7 +45,6 @@ use task_tracker::TaskTracker;
 /// Configuration of a [`SimNet`].
 #[derive(Clone, Copy, Debug)]
 pub struct SimNetOptions {
-    /// The one-way packet latency.
     pub latency: Latency,
     /// The maximum number of hosts at a time. The cost of each packet grows with this number.
     pub addresses: u16,

@@ -55,7 +55,6 @@ impl RetransmitTimers {
         }
     }
 
-    /// Removes the timers that have expired by `now`.
     pub(super) fn remove_expired(&mut self, now: Instant) {
         self.0.retain(|_, at| *at > now);
     }

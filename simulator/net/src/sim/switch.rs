@@ -107,7 +107,6 @@ impl Switch {
         self.guard.deliver(packet);
     }
 
-    /// Records that a process closed its end of `connection`.
     pub(super) fn on_socket_closed(&mut self, connection: Connection) {
         if self.workarounds.on_close(connection) {
             let live = self.kernels.keys().flat_map(|ip| connections(*ip)).collect();

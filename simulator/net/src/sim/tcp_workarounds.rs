@@ -12,7 +12,6 @@ use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 /// One end of a TCP connection, as (local address, peer address).
 pub(super) type Connection = (SocketAddr, SocketAddr);
 
-/// The action to take for an arriving packet.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ArrivalAction {
     Deliver,

@@ -17,7 +17,6 @@ use std::{
 use self::cluster::{BUCKET, ClusterThread, S3_HOST, S3_PORT, S3_SECRET};
 use super::{ServeError, kubeconfig::TemporaryKubeconfig};
 
-/// Configuration for [`playground`].
 #[derive(Clone, Debug)]
 pub struct PlaygroundOptions {
     /// The address on which the API server listens. Port 0 selects a free port.

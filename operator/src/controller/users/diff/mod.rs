@@ -21,7 +21,6 @@ const SHARED_USER: &str = "client";
 /// The users and roles that currently exist in etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthState {
-    /// Whether etcd authentication is enabled.
     pub enabled: bool,
     /// Permissions of the roles that the operator created, by user name.
     pub roles: BTreeMap<String, Permissions>,
@@ -44,7 +43,6 @@ pub fn user_of_role(role: &str) -> Option<&str> {
     role.strip_prefix(ROLE_PREFIX)
 }
 
-/// Returns the name of the role that the operator creates for `user`.
 #[must_use]
 pub fn role_name(user: &str) -> String {
     [ROLE_PREFIX, user].concat()
@@ -143,7 +141,6 @@ pub fn plan_auth_changes(
     next
 }
 
-/// Whether etcd authentication is on and the operator enabled it.
 #[must_use]
 pub fn is_enabled_by_operator(found: &AuthState) -> bool {
     found.enabled && found.roles.contains_key(SHARED_USER)

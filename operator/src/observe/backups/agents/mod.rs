@@ -37,7 +37,6 @@ pub struct AgentPod {
     pub state: AgentState,
 }
 
-/// The progress of an agent pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AgentState {
     /// The pod is pending or running. `trouble` says why it is blocked, if it is.
@@ -53,7 +52,6 @@ pub enum AgentState {
     },
 }
 
-/// Extracts the state of an agent pod.
 #[must_use]
 pub fn agent_pod_view(pod: &Pod) -> AgentPod {
     AgentPod {

@@ -27,7 +27,6 @@ use crate::{
 pub(crate) const NOTHING_TESTED_MESSAGE: &str =
     "no run finished in the given time, so nothing was tested; give a longer --for";
 
-/// The results of a finished fuzz campaign.
 pub struct CampaignResult<'a> {
     pub tally: &'a CampaignStats,
     pub found: &'a [FuzzFailure],

@@ -27,7 +27,6 @@ pub(super) struct Canvas {
 }
 
 impl Canvas {
-    /// Creates an empty canvas for the time from `from` to `to`.
     pub(super) fn new(from: Duration, to: Duration) -> Self {
         let seconds = to.saturating_sub(from).as_secs_f64().max(1.0);
         // Short runs fill one screen; long runs scroll, up to a few screens.

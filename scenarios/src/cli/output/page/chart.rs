@@ -28,7 +28,6 @@ const LANE_GAP: f64 = 16.0;
 /// The maximum number of characters of a failure reason shown in the chart.
 const MAX_REASON_CHARS: usize = 150;
 
-/// Renders the timeline chart of a run, starting at `from`.
 pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> String {
     let end = report.took.max(Duration::from_secs(1));
     let log = &log.since(from);
@@ -69,7 +68,6 @@ struct ChartBuilder<'a> {
     log: &'a RunLog,
 }
 
-/// Extracts a curve's value from a cluster snapshot.
 type CurveValue = fn(&ClusterSnapshot) -> u32;
 
 impl ChartBuilder<'_> {

@@ -24,7 +24,6 @@ pub struct FaultSpan {
 }
 
 impl RunLog {
-    /// Records an event if the chart shows it.
     pub fn record_event(&mut self, event: &RunEvent) {
         match event {
             RunEvent::Looked(snapshot) => self.record_snapshot(snapshot),
@@ -57,7 +56,6 @@ impl RunLog {
         }
     }
 
-    /// Returns the part of the log from `from` onwards.
     #[must_use]
     pub fn since(&self, from: Duration) -> Self {
         let before = self.snapshots.iter().rfind(|it| it.at <= from);
@@ -74,7 +72,6 @@ impl RunLog {
         }
     }
 
-    /// Returns the part of the log up to `end`.
     #[must_use]
     pub fn until(&self, end: Duration) -> Self {
         let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();

@@ -15,7 +15,6 @@ pub enum Outage {
 }
 
 impl Outage {
-    /// Returns the error that a write gets during this outage.
     #[must_use]
     pub fn to_api_error(self) -> ApiError {
         match self {

@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use crate::api::{ApiServer, Resource, quantity::Amount};
 
-/// Quantities by resource name.
 pub(crate) type ResourceAmounts = BTreeMap<String, Amount>;
 
 /// Parses a `ResourceList`, skipping invalid quantities.

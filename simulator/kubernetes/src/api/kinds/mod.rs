@@ -47,7 +47,6 @@ pub(super) use data::encode_base64;
 pub(super) use kind::{Kind, Subresource, TableColumn};
 pub(super) use priority_class::system_classes;
 
-/// The fields of a JSON object.
 type Fields = Map<String, Value>;
 
 macro_rules! built_ins {
@@ -58,7 +57,6 @@ macro_rules! built_ins {
 
             $(pub use super::$module::$name;)*
 
-            /// All built-in resources.
             pub static BUILT_INS: &[&Resource] = &[$(&$name),*];
         }
     };
@@ -172,12 +170,10 @@ fn list_objects_mut<'a>(
     list.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// Returns the field `name` if it is an object.
 fn object_field_mut<'a>(fields: &'a mut Fields, name: &str) -> Option<&'a mut Fields> {
     fields.get_mut(name).and_then(Value::as_object_mut)
 }
 
-/// Checks that the string `value` is one of `supported`.
 fn check_supported(value: &Value, at: &str, supported: &[&str], causes: &mut Vec<StatusCause>) {
     let value = value.as_str().unwrap_or_default();
     if !supported.contains(&value) {

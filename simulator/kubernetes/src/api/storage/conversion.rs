@@ -23,7 +23,6 @@ pub(crate) fn to_served_version(r: &Resource, stored: &Arc<Value>) -> Arc<Value>
     Arc::new(shown)
 }
 
-/// Converts an object of resource `r` to its storage version.
 pub(crate) fn to_storage_version(r: &Resource, storage_version: &str, mut object: Value) -> Value {
     if object["apiVersion"] == *storage_version {
         return object;

@@ -49,7 +49,6 @@ impl ApiServer {
         }
     }
 
-    /// Returns `object` with its `managedFields` updated for this write.
     pub(crate) fn update_managed_fields(
         &self,
         writer: &WriteContext,

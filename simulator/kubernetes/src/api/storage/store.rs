@@ -25,7 +25,6 @@ const HISTORY_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 /// Events live for an hour after they were last written: `kube-apiserver --event-ttl`.
 const EVENT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
-/// The watch event type of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChangeType {
     Added,

@@ -67,7 +67,6 @@ pub(crate) fn check_size(writer: &WriteContext, r: &Resource, object: &Value) ->
     Ok(())
 }
 
-/// The object and warnings that a successful write returns.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteOutcome {
     pub(crate) object: Arc<Value>,

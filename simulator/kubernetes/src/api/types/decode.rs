@@ -32,7 +32,6 @@ pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, DecodeE
     Ok(unknown.iter().map(|path| format!("metadata.{path}")).collect())
 }
 
-/// One segment of the path from the root object to a value.
 enum PathSegment {
     Field(String),
     Key(String),

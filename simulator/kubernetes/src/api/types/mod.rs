@@ -15,7 +15,6 @@ use simulator_net::determinism::run_with_fixed_entropy;
 use super::wire::protobuf;
 use crate::schema::{recorded_schemas, ref_name};
 
-/// The Go type of a field in a built-in kind.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum GoType {
     Text,
@@ -29,7 +28,6 @@ pub(super) enum GoType {
     Base64,
     IntOrText,
     Quantity,
-    /// Any JSON value.
     Any,
     List(Box<GoType>),
     Map(Box<GoType>),
@@ -48,7 +46,6 @@ pub(super) struct GoStruct {
     pub(super) fields: BTreeMap<String, GoField>,
 }
 
-/// The type and `omitempty` behaviour of a Go struct field.
 #[derive(Debug)]
 pub(super) struct GoField {
     pub(super) of: GoType,
@@ -66,7 +63,6 @@ pub(super) struct TypeTable {
 }
 
 impl TypeTable {
-    /// Returns the shared type table of the built-in kinds.
     pub(super) fn built_in() -> &'static Self {
         static SHARED: OnceLock<TypeTable> = OnceLock::new();
         SHARED.get_or_init(|| run_with_fixed_entropy(Self::from_openapi))

@@ -14,7 +14,6 @@ use crate::api::{
     wire::{query::Query, render::ListMeta},
 };
 
-/// One page of a list response.
 pub(crate) struct ListPage {
     pub(crate) objects: Vec<Arc<Value>>,
     pub(crate) meta: ListMeta,

@@ -30,7 +30,6 @@ const MAX_FIELD_MANAGER_LENGTH: usize = 128;
 /// The API server's response to a request: a complete reply or a watch stream.
 pub enum ApiResponse {
     Reply(Reply),
-    /// An open stream of watch events.
     Watch(Box<Watch>),
 }
 

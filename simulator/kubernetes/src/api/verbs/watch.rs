@@ -45,7 +45,6 @@ pub struct Watch {
     pub(crate) finished: bool,
 }
 
-/// The events that a watch sends first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WatchStart {
     /// Only the changes after the cursor.

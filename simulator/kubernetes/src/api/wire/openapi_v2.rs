@@ -59,7 +59,6 @@ fn to_v2_schema(schema: Value) -> Value {
     out.into()
 }
 
-/// A builder for an encoded protobuf message.
 #[derive(Default)]
 struct ProtobufBuilder(Vec<u8>);
 

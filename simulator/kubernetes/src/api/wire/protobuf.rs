@@ -307,7 +307,6 @@ fn decode_int_or_string(bytes: &[u8]) -> Result<Value, ProtobufError> {
     Ok(if is_text { text_value.into() } else { number_value.into() })
 }
 
-/// The undecoded value of a protobuf field.
 #[derive(Clone, Copy, Debug)]
 enum WireValue<'a> {
     Number(u64),

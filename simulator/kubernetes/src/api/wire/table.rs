@@ -87,7 +87,6 @@ fn custom_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -> Value 
     }
 }
 
-/// Returns `value` as a string, or `absent` if it is missing or empty.
 pub(crate) fn text_or<'a>(value: &'a Value, absent: &'a str) -> &'a str {
     value.as_str().filter(|text| !text.is_empty()).unwrap_or(absent)
 }

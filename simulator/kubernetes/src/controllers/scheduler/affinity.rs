@@ -10,7 +10,6 @@ use crate::controllers::{
     selector::{matches_all, matches_expression, selects},
 };
 
-/// A pod and the node that it is assigned to.
 pub(super) struct PlacedPod {
     pub(super) pod: Arc<Value>,
     pub(super) node: Arc<Value>,
@@ -61,7 +60,6 @@ pub(super) fn satisfies_anti_affinity(node: &Value, conflicts: &[(&Value, &Value
     !conflicts.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }
 
-/// Whether `node` satisfies the pod's required pod affinity.
 pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PlacedPod]) -> bool {
     required_terms(pod, "podAffinity").iter().all(|term| {
         let mut selected =

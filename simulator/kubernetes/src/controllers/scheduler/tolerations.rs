@@ -41,7 +41,6 @@ pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
     seconds.min().map_or(Tolerated::Forever, |seconds| Tolerated::Seconds(seconds.max(0)))
 }
 
-/// Whether the pod may be scheduled on a node with this taint.
 #[must_use]
 pub fn allows_scheduling(pod: &Value, taint: &Value) -> bool {
     taint["effect"] == "PreferNoSchedule"

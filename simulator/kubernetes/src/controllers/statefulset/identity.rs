@@ -6,9 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::controllers::object::{Meta, controller_reference, ensure_object_at};
 
-/// Label with the pod's own name.
 pub(super) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
-/// Label with the pod's ordinal.
 pub(super) const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 /// Label with the name of the ControllerRevision that the pod was created from.
 pub(super) const REVISION_LABEL: &str = "controller-revision-hash";
@@ -24,7 +22,6 @@ pub(super) fn pod_name(set: &Value, ordinal: i64) -> String {
     format!("{}-{ordinal}", set.name())
 }
 
-/// Returns the name of the PVC for a volume claim template and ordinal.
 pub(super) fn claim_name(set: &Value, template: &Value, ordinal: i64) -> String {
     format!("{}-{}-{ordinal}", template.name(), set.name())
 }
@@ -34,7 +31,6 @@ pub(super) fn pod_revision(pod: &Value) -> &str {
     pod.label(REVISION_LABEL).unwrap_or_default()
 }
 
-/// Builds the set's pod for `ordinal` from `template`.
 pub(super) fn build_pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -> Value {
     let name = pod_name(set, ordinal);
     let mut pod = json!({

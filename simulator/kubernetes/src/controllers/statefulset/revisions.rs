@@ -52,7 +52,6 @@ pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<
     Ok(RevisionHistory { current, update, collisions, all })
 }
 
-/// Returns the pod template stored in a ControllerRevision.
 pub(super) fn pod_template(revision: &Value) -> Value {
     let mut template = revision["data"]["spec"]["template"].clone();
     if let Some(template) = template.as_object_mut() {

@@ -13,7 +13,6 @@ pub(super) struct StatusRevisions<'a> {
     pub(super) collisions: i64,
 }
 
-/// Computes a StatefulSet's status from its pods.
 pub(super) fn compute_status<'a>(
     set: &Value,
     spec: &StatefulSetSpec,

@@ -33,7 +33,6 @@ pub struct VolumeBinder {
     deletes: Arc<Mutex<Vec<String>>>,
 }
 
-/// An unfinished provisioning operation for one PVC.
 struct PendingProvision {
     /// The time at which provisioning completes.
     ready: Timestamp,
@@ -45,7 +44,6 @@ struct PendingProvision {
 /// The real controller's `--pvclaimbinder-sync-period`.
 const RESYNC_PERIOD_SECONDS: i64 = 15;
 
-/// Returns the time of the next periodic resync of all PVCs.
 fn next_resync(now: Timestamp) -> Timestamp {
     let rest = RESYNC_PERIOD_SECONDS - now.as_second().rem_euclid(RESYNC_PERIOD_SECONDS);
     now + SignedDuration::from_secs(rest)
@@ -228,7 +226,6 @@ fn claim_ref(claim: &Value) -> Value {
     })
 }
 
-/// Returns the key of the PVC in a volume's `claimRef`.
 fn bound_claim_key(volume: &Value) -> Option<Key> {
     let reference = volume["spec"]["claimRef"].as_object()?;
     Some(Key::new(reference["namespace"].as_str()?, reference["name"].as_str()?))

@@ -197,7 +197,6 @@ pub(super) fn json_equal(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// Whether two objects are equal apart from `metadata`.
 pub(super) fn equal_except_metadata(a: &Value, b: &Value) -> bool {
     let fields = |object| {
         let all = Value::as_object(object).into_iter().flatten();

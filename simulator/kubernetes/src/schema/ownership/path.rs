@@ -80,7 +80,6 @@ impl fmt::Display for PathElement {
     }
 }
 
-/// A field path from the root of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Path(pub(super) Vec<PathElement>);
 

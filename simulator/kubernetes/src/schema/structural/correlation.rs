@@ -5,7 +5,6 @@ use serde_json::Value;
 
 use super::schema::{ListType, Schema};
 
-/// Returns the old value of the field `name`.
 pub(super) fn old_field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Value> {
     old?.as_object()?.get(name)
 }

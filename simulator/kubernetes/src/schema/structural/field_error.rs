@@ -56,7 +56,6 @@ pub struct FieldError {
     /// The field's path, or `<nil>` for the object as a whole.
     pub field: String,
     pub kind: ErrorKind,
-    /// The invalid value, formatted for the message.
     value: String,
     detail: String,
 }

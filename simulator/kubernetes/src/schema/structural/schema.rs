@@ -32,7 +32,6 @@ impl JsonType {
     }
 }
 
-/// One node of a parsed structural schema.
 #[derive(Debug, Default)]
 pub(super) struct Schema {
     pub(super) kind: Option<JsonType>,
@@ -58,11 +57,9 @@ pub(super) struct Schema {
 pub(super) enum AdditionalProperties {
     #[default]
     Unspecified,
-    /// Any additional property is allowed (`true`).
     Any,
     /// No additional property is allowed (`false`).
     None,
-    /// Additional properties must match this schema.
     Of(Box<Schema>),
 }
 

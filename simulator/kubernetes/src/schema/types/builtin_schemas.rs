@@ -16,7 +16,6 @@ const REF_PREFIX: &str = "#/components/schemas/";
 pub(crate) struct BuiltinSchemas {
     /// The schemas of the fields common to all objects.
     pub(crate) object: Map<String, Value>,
-    /// Schemas by name.
     pub(crate) definitions: BTreeMap<String, Value>,
     /// The name of the schema of each `(apiVersion, kind)`.
     #[serde(skip)]

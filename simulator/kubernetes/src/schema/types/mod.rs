@@ -150,7 +150,6 @@ impl TypeNode {
         }
     }
 
-    /// Returns the type of this list's items.
     pub(super) fn item(&self) -> &Arc<TypeNode> {
         match &self.shape {
             Shape::Keyed { item, .. } => item,

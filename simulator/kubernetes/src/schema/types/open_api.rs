@@ -32,7 +32,6 @@ pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
     TypeSchema { root, zero: Value::Object(Map::new()), status_subresource: false }
 }
 
-/// Builds the type of a built-in kind from its OpenAPI schema.
 pub(super) fn built_in_type(schema: &Value) -> TypeSchema {
     TypeSchema {
         root: build_node(schema, false),

@@ -5,7 +5,6 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-/// Returns the "Age" table cell of an object.
 pub(crate) fn age_cell(now: Timestamp, object: &Value) -> Value {
     let created = object["metadata"]["creationTimestamp"].as_str();
     created.map_or("<unknown>".into(), |time| format_since(now, time).into())

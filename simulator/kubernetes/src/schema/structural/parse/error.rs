@@ -4,7 +4,6 @@ use serde_json::Value;
 
 use crate::schema::structural::field_error::{ErrorKind, FieldError, FieldPath};
 
-/// The reason a CRD schema is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.

@@ -10,7 +10,6 @@ use crate::schema::structural::{
     schema::{Bound, JsonType, ListType, ValueConstraints},
 };
 
-/// Reads the keywords of one schema.
 pub(super) struct KeywordReader<'a> {
     pub(super) fields: &'a Map<String, Value>,
     pub(super) path: &'a SchemaPath,

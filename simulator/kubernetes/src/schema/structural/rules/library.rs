@@ -17,7 +17,6 @@ pub(super) static BASE_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
     })
 });
 
-/// The reason a CEL function is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MissingFunction {
     /// A real API server has the function, but the simulator does not model it.
