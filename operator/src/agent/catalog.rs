@@ -14,9 +14,11 @@ use super::{
     ClusterPath, Manifest,
     log::{HistoryId, LogFileEntry, LogSpan},
     manifest::{MANIFEST_SUFFIX, PACKED_FORMAT_VERSION, may_belong_to_backup, replace_suffix},
-    selection::MAX_LISTED_BACKUPS,
     store::is_access_denied,
 };
+
+/// The maximum number of backups that an error or result lists.
+pub(super) const MAX_LISTED_BACKUPS: usize = 5;
 
 /// An error while listing the backups in a store or reading a manifest.
 #[derive(Debug, thiserror::Error)]

@@ -12,15 +12,15 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     ClusterPath, LATEST_BACKUP,
     catalog::{
-        CatalogError, ClusterFiles, StoredBackup, find_backups_by_name, list_files_by_uid,
-        read_manifest, read_manifest_if_valid,
+        CatalogError, ClusterFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
+        list_files_by_uid, read_manifest, read_manifest_if_valid,
     },
     fetch_error::{FetchError, NearestRevisions},
     latest,
     log::{HistoryId, LogChain, LogEntry, LogSpan, build_chain, read_entries},
     packing::{Identities, decrypt_stream, read_chunks},
     selection::{
-        LogFilesByHistory, MAX_LISTED_BACKUPS, RestoreSelection, backup_history, log_files_for,
+        LogFilesByHistory, RestoreSelection, backup_history, log_files_for,
         select_with_remaining_log,
     },
 };

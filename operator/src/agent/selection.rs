@@ -7,16 +7,13 @@ use jiff::Timestamp;
 use object_store::{ObjectStore, path::Path};
 
 use super::{
-    catalog::StoredBackup,
+    catalog::{MAX_LISTED_BACKUPS, StoredBackup},
     fetch_error::FetchError,
     log::{HistoryId, LogChain, LogFileEntry, RevisionFingerprint, build_chain},
     packing::{Identities, decrypt_stream, read_chunks},
     protocol::RestoredState,
     staging::MAX_CONCURRENT_DOWNLOADS,
 };
-
-/// The maximum number of backups that an error or result lists.
-pub(super) const MAX_LISTED_BACKUPS: usize = 5;
 
 /// A full backup, with the log files and target revision needed to restore the requested state.
 #[derive(Clone, Debug)]
