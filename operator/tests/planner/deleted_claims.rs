@@ -287,3 +287,19 @@ fn a_recovery_retains_a_volume_in_use_despite_a_wrong_record() {
         assert!(matches!(planned, Some(Action::KeepVolume { ordinal: 1, .. })), "{planned:?}");
     }
 }
+
+#[test]
+fn an_unannotated_pvc_of_a_deleted_cluster_may_go_only_if_a_majority_remains() {
+    let claims = read(THREE_MEMBERS).1.claims;
+    for (annotated, advice) in [(2, "delete this one"), (1, "restore its data")] {
+        let (desired, mut observed) = read("want 3 on 3.5.21");
+        observed.left = claims.clone();
+        for (ordinal, claim) in &mut observed.left {
+            let annotation = format!("c/{}/{}/3.5.21", ordinal + 1, claim.uid);
+            claim.data_of = annotation.parse().ok().filter(|_| *ordinal < annotated);
+            claim.owned = false;
+        }
+        let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
+        assert!(message.contains(advice), "{message}");
+    }
+}

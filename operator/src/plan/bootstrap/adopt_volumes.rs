@@ -30,13 +30,21 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
         let claim = identity.pvc_name(*ordinal);
         return Some(format!("{claim} is about to be deleted together with the earlier cluster"));
     }
+    let annotated = observed.left.values().filter(|it| it.data_of.is_some()).count();
     for (ordinal, claim) in &observed.left {
         let name = identity.pvc_name(*ordinal);
         match &claim.data_of {
+            // The PVC of a new member is annotated one reconcile late. A majority has every acknowledged write.
+            None if annotated > observed.left.len() / 2 => {
+                return Some(format!(
+                    "{name} does not record which member's data it holds, probably because that \
+                     member had just joined: if no other PVC of the earlier cluster is missing, \
+                     delete this one, and the operator replaces its member"
+                ));
+            }
             None => {
                 return Some(format!(
-                    "{name} was created by an earlier operator release and does not record \
-                     which member's data it holds: {RESTORE_ADVICE}"
+                    "{name} does not record which member's data it holds: {RESTORE_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
