@@ -59,7 +59,7 @@ fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     }
     if !desired.allows_plaintext() {
         let why = "its clients connect without TLS, which the new members would reject: set \
-             spec.tls.mode to Preferred until all clients have moved";
+             spec.tls.mode to Preferred until all clients use TLS";
         return Some(why.to_owned());
     }
     if (desired.version.major, desired.version.minor) == (3, 5)
