@@ -32,6 +32,10 @@ pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
     let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_summary(&options.out, &page)?;
+    if verdict != Verdict::Pass {
+        // The campaign's last line covers only the generated scenarios.
+        println!("FAILED  not all scenario files passed: see the output before fuzzing");
+    }
     println!("the reports are in {}: start with summary.md", options.out.display());
     match campaign.stopped {
         Some(signal) if verdict.worse(campaign.verdict) == Verdict::Pass => {
