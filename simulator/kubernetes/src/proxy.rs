@@ -82,7 +82,7 @@ impl Proxy {
         endpoints.into_iter().nth(index).map_or(Route::Refused, Route::To)
     }
 
-    /// Picks the endpoint for a new connection, or returns `None` if no Service serves the address.
+    /// Picks the endpoint for a new connection to `ip:port`. `None` if no ready Service endpoint serves that address.
     pub fn pick_endpoint(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
         match self.route(ip, port, now) {
             Route::To(endpoint) => Some(endpoint),

@@ -105,8 +105,8 @@ pub trait Net: Send + Sync {
         GIGABIT_BYTES_PER_SEC
     }
 
-    /// Declares whether a fault-free period is in progress, during which hosts may skip heartbeats to save simulation
-    /// work. A fault within five seconds after the period may be detected up to that much later.
+    /// Starts (`true`) or ends a period in which the caller injects no faults, so hosts may skip heartbeats to save
+    /// work. Hosts may be up to five seconds late in detecting a fault in the first five seconds after the period.
     fn rest(&self, _rests: bool) {}
 
     /// Whether a fault-free period was declared with [`Net::rest`].

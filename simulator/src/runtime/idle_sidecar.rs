@@ -1,5 +1,5 @@
-//! A sidecar container that idles until it is terminated. It does not use the pod's network host, so its exit affects
-//! no other container.
+//! A sidecar container that idles until it is terminated. It runs no tasks on the pod's simulated host, so its exit
+//! affects no other container.
 
 use std::sync::Arc;
 

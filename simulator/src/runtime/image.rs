@@ -98,8 +98,8 @@ impl EtcdImages {
     }
 }
 
-/// Returns etcd's command line, or an error if the container runs another command. The official image has a default
-/// command but no entrypoint, so `args` alone replace the command, as on a real cluster.
+/// Returns etcd's command line, or an error if the container runs another command. Like the official image, this one
+/// has a default command but no entrypoint, so a container that sets only `args` must start them with `etcd`.
 fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     const COMMAND: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {

@@ -80,7 +80,7 @@ impl TemporaryKubeconfig {
     }
 }
 
-/// Whether the generated kubeconfig at `path` names another server than `own`, which still accepts connections.
+/// Whether the kubeconfig at `path` points to a server that accepts connections and whose address is not `own`.
 fn is_in_use(path: &Path, own: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
     let server =

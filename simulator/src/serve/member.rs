@@ -96,7 +96,7 @@ impl Resolve for SystemResolver {
     }
 }
 
-/// Prints the new lines of a sliding log window, by remembering the previous window.
+/// Prints each log line once. It holds the lines of the previous poll, because successive polls overlap.
 #[derive(Default)]
 struct LogPrinter(Vec<String>);
 

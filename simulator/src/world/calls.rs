@@ -14,8 +14,8 @@ use tower::{Layer, Service};
 
 use super::RbacAccess;
 
-/// The gRPC methods of etcd that count as reads. `Alarm` is included because listing alarms cannot be distinguished by
-/// name from raising or disarming them.
+/// The gRPC methods of etcd that count as reads. All `Alarm` calls count as reads, because the method name does not
+/// show whether a call lists, raises or disarms alarms.
 pub const ETCD_READ_METHODS: [&str; 7] =
     ["Range", "MemberList", "Status", "Hash", "HashKV", "Watch", "Alarm"];
 

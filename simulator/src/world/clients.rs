@@ -54,8 +54,8 @@ pub(super) fn operator_client(
     client::build_client(builder, metrics, &ServerClock::default())
 }
 
-/// Builds the HTTP stack under a `kube::Client`. `retries` overrides the operator's retry setting. Retries happen
-/// above the counter and interceptor, so each attempt is a separate call.
+/// Builds the HTTP stack under a `kube::Client`. `retries`, if set, overrides the operator's retry setting. The retry
+/// layer wraps the counter and the interceptor, so both see each attempt as a separate call.
 fn http_service(
     params: KubeClientParams<'_>,
     hook: Option<Interception>,

@@ -151,8 +151,8 @@ async fn proxy_grpc(caller: TcpStream, target: Stream, tap: &ClientTap) -> Resul
     Ok(timeout(KEEPALIVE_INTERVAL, program).await??)
 }
 
-/// Adapts a response for grpc-go. A gRPC error must be headers only, or Go treats it as a broken stream. A connection
-/// error becomes `UNAVAILABLE`, which clients retry.
+/// Adapts a response for grpc-go. Drops the body of a gRPC error, because grpc-go would treat it as a broken stream.
+/// Turns a connection error into `UNAVAILABLE`, which clients retry.
 fn adapt_for_grpc_go(
     result: Result<Response<AnyBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {

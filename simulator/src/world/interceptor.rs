@@ -102,16 +102,16 @@ pub trait Interceptor: Send + Sync {
         None
     }
 
-    /// Returns a flag that stalls Kubernetes watches while it is true. They then fail with 410 Gone, which forces a
-    /// relist.
+    /// Returns a flag that stalls Kubernetes watches while it is true. When it turns false, the stalled watches fail
+    /// with 410 Gone, which forces a relist.
     fn silence(&self) -> Option<watch::Receiver<bool>> {
         None
     }
 }
 
 impl OutgoingCall {
-    /// Whether the request body is a single message that an interceptor can replace. Includes etcd's `Range`, whose
-    /// body says whether the read is linearizable.
+    /// Whether an interceptor may replace the request body. True for writes, and for etcd's `Range`, whose body says
+    /// whether the read is linearizable.
     pub(super) fn has_replaceable_body(&self) -> bool {
         self.writes || (self.to == CallDestination::Etcd && self.name == "Range")
     }

@@ -217,8 +217,8 @@ impl World {
         &self.inner.platform.trace
     }
 
-    /// Returns all cluster DNS records. Services map to their pods' addresses, because a cluster IP is unreachable from
-    /// outside.
+    /// Returns all cluster DNS records. A Service's name maps to its pods' addresses, because programs outside the
+    /// simulation cannot reach a cluster IP.
     pub(crate) fn dns_records(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
         let zone = self.inner.plane.lock().zone();
         zone.lock().addresses_by_name(self.clock().now())

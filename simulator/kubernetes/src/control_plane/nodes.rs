@@ -32,8 +32,8 @@ pub struct WorkerOptions {
 }
 
 impl WorkerOptions {
-    /// Returns the clock offset of the machine with this join index. Offsets cycle through 1, -1, 0, 1/2 and -1/2 times
-    /// `clock_skew`.
+    /// Returns the clock offset of the machine that joined the cluster at position `index`. Successive machines get 1,
+    /// -1, 0, 1/2 and -1/2 times `clock_skew`, and then the cycle repeats.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
         const HALF_SKEW_MULTIPLIERS: [i32; 5] = [2, -2, 0, 1, -1];
         self.clock_skew * HALF_SKEW_MULTIPLIERS[index % HALF_SKEW_MULTIPLIERS.len()] / 2

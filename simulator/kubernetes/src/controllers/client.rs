@@ -138,7 +138,7 @@ impl<'a> ControllerClient<'a> {
         self.trace_result(&about, result)
     }
 
-    /// Adds a controller reference to `owner` to an object that has none.
+    /// Makes `owner` the controller of `object` by adding an owner reference. `object` must have no controller yet.
     pub fn adopt(
         &mut self,
         resource: &Resource,

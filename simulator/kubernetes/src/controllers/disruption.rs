@@ -131,7 +131,7 @@ fn expected_scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     Ok(scales.values().sum())
 }
 
-/// Returns the `disruptedPods` entries whose pods are not terminating yet, and when the first entry expires.
+/// Returns the unexpired `disruptedPods` entries whose pods are not terminating yet, and a requeue at the first expiry.
 fn pending_disruptions(
     budget: &Value,
     pods: &[Arc<Value>],

@@ -14,7 +14,7 @@ pub use crate::compat::controllers_events::*;
 
 const MAX_EVENT_BURST: f64 = 25.0;
 const TOKENS_PER_SECOND: f64 = 1.0 / 300.0;
-/// How long an Event is deduplicated after its last occurrence. A later one creates a new Event.
+/// How long after its last occurrence a repeated Event still increments the count instead of creating a new Event.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// The set of Event fields that a component uses for counts and timestamps.
@@ -50,7 +50,7 @@ struct TokenBucket {
 }
 
 impl EventRecorder {
-    /// Creates a recorder for `component`. `host` is its node, or empty.
+    /// Creates a recorder for `component`. `host` is the node that the component runs on, or empty to name no node.
     #[must_use]
     pub fn new(component: &str, host: &str, style: EventStyle) -> Self {
         Self {

@@ -88,8 +88,8 @@ impl GarbageCollector {
         keys.filter_map(|key| find_by_key(api, key)).collect()
     }
 
-    /// Deletes an object if all its owners are gone or in foreground deletion. Otherwise removes only the references to
-    /// such owners.
+    /// Deletes `object` if each of its owners is gone or in foreground deletion. If some other owner remains, keeps
+    /// `object` and only removes its references to the owners that are gone or in foreground deletion.
     fn delete_if_unowned(
         &self,
         cluster: &mut ControllerClient,

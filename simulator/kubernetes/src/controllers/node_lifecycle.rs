@@ -267,7 +267,7 @@ fn evict_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
     cluster.delete_named(&PODS, pod.namespace(), pod.name()).map(drop)
 }
 
-/// Returns when `taints` evict the pod, or `None` if it tolerates them indefinitely.
+/// Returns the earliest time at which one of `taints` evicts `pod`, or `None` if it tolerates them all forever.
 fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Timestamp> {
     let times = taints.iter().filter_map(|taint| {
         let since = timestamp_from_json(&taint["timeAdded"]).unwrap_or(now);

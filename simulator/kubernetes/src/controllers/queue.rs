@@ -51,7 +51,7 @@ impl Requeue {
 pub struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
     changed: DelayQueue,
-    /// Keys queued for a retry or requeue. A reconcile in between does not cancel the entry.
+    /// Keys queued for a retry or requeue. A key stays queued here even if a change causes an earlier reconcile.
     again: DelayQueue,
     failures: BTreeMap<Key, u32>,
 }

@@ -1,5 +1,5 @@
-//! The ResourceQuota controller, which recomputes `status.used` when objects are deleted or pods finish. Admission
-//! counts new usage.
+//! The ResourceQuota controller, which recomputes `status.used` when objects are deleted or pods finish. The API
+//! server's admission, not this controller, adds the usage of new objects.
 
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};

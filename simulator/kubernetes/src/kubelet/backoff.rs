@@ -22,7 +22,7 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns the full back-off delay for a failure at time `failed`, or `None` once it has elapsed.
+    /// Returns the whole back-off delay, not the remainder, if the failure at `failed` is still in back-off at `now`.
     #[must_use]
     pub fn active_delay(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
         let entry = self.unexpired_entry(failed)?;

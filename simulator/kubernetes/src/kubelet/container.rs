@@ -204,7 +204,7 @@ impl ContainerWorker {
         probe.is_none_or(|probe| probe.has_passed(id))
     }
 
-    /// Returns the target for probes, once the kubelet has observed the container running.
+    /// Returns the target for probes, or `None` unless the container is running and the kubelet has observed that run.
     pub(super) fn probe_target(&self, terminating: bool) -> Option<ProbeTarget> {
         let ReportedState::Running { id, since } = self.reported.state else {
             return None;

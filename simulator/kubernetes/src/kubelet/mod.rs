@@ -385,7 +385,7 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
 }
 
-/// Whether a change is only the kubelet's own status update.
+/// Whether `worker` already has the pod version in `change`, as it does after the kubelet's own status update.
 fn is_own_write(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]

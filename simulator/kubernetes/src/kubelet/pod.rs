@@ -95,7 +95,7 @@ impl PodWorker {
         worker
     }
 
-    /// Runs all work that is due and returns the time of the next.
+    /// Runs all of the pod's work that is due, and returns the time at which more work is due.
     pub(super) fn step(&mut self, context: &mut PodContext) -> Option<Timestamp> {
         let now = context.now();
         while self.stage != PodStage::Gone {
@@ -351,7 +351,7 @@ impl PodWorker {
         self.schedule_teardown_if_stopped(context);
     }
 
-    /// Saves the container logs and removes the sandbox. Returns whether there was one.
+    /// Saves the container logs and removes the sandbox. Returns whether the pod had a sandbox.
     pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
         let had_sandbox = std::mem::take(&mut self.sandbox);
         if had_sandbox {

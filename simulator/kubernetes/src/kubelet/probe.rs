@@ -224,14 +224,14 @@ impl Probe {
         self.next = now;
     }
 
-    /// Skips the attempts that fell due while there was nothing to probe, keeping the schedule.
+    /// Advances the next attempt by whole periods to `now` or later, skipping those missed while no container ran.
     pub fn skip_missed(&mut self, now: Timestamp) {
         while self.next < now {
             self.next += self.settings.period;
         }
     }
 
-    /// Starts an attempt with ID `token` if one is due and applies to `target`. Returns whether it did.
+    /// Starts an attempt with ID `token` and returns true, if one is due and the state of `target` allows this probe.
     pub fn start_attempt(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;

@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl PodWorker {
-    /// Performs one due container start, kill or probe. Returns whether there was one.
+    /// Performs one container start, kill or probe that is due. Returns `false` if nothing was due.
     pub(super) fn step_containers(&mut self, context: &mut PodContext) -> bool {
         let now = context.now();
         for index in 0..self.containers.len() {

@@ -27,7 +27,7 @@ pub struct PodView {
 }
 
 impl PodView {
-    /// Converts all times to a clock that is ahead by `offset`.
+    /// Adds `offset` to the pod's start time and all container times, to match a node clock that is ahead by `offset`.
     pub(super) fn shift_times(&mut self, offset: SignedDuration) {
         self.start += offset;
         for container in self.inits.iter_mut().chain(&mut self.containers) {

@@ -97,7 +97,7 @@ pub(super) fn container_mounts_with_env(
     Ok(mounts)
 }
 
-/// Mounts a single file by adding it to a file volume at its parent directory.
+/// Mounts `content` as the file `path`, by adding it to the [`Volume::Files`] mounted at the parent directory.
 fn mount_single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Option<&Vec<u8>>) {
     let Some((folder, name)) = path.rsplit_once('/') else {
         return;

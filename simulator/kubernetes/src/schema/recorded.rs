@@ -26,8 +26,8 @@ fn schema_of(scenario: &Value) -> TypeSchema {
     }
 }
 
-/// Builds a step's field manager. Its time is that of the recorded `managedFields` entry, or far in the future if
-/// nothing should change.
+/// Builds the field manager for a recorded step, with the time of the step's recorded `managedFields` entry. If the
+/// step changed nothing, uses a time far in the future, so that an unexpected timestamp update shows up.
 fn step_manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };

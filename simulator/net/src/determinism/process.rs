@@ -49,8 +49,8 @@ pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
     if *in_time { Ok(()) } else { Err(NotDeterministic::Ahash) }
 }
 
-/// Runs a once-per-process initializer on a separate thread with fixed entropy. Otherwise the first simulation would
-/// consume entropy for it and diverge from later runs of the same seed.
+/// Runs `init`, a once-per-process initializer, on a separate thread with fixed entropy. If it ran inside the first
+/// simulation, it would consume entropy there, and that run would differ from later runs of the same seed.
 pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     let alone = || {
         interpose::enable_on_thread(0, Duration::ZERO);

@@ -190,8 +190,8 @@ pub(super) fn wrap_stream(
 }
 
 impl LoopbackStream {
-    /// Returns the result of a write if the peer's node was lost, and `None` otherwise. Writes are discarded while the
-    /// node is down, and reset the connection once it is back.
+    /// Simulates a write of `length` bytes to a peer whose node was lost: the write is discarded while the node is
+    /// down, and resets the connection once the node is back. Returns `None` if the peer's node was not lost.
     fn write_to_lost_peer(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {

@@ -48,7 +48,7 @@ pub(super) struct Links {
     cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
-    /// The addresses in `silent` that belong to lost nodes, as opposed to unassigned ones.
+    /// The addresses of lost nodes. They are also in `silent`, which holds unassigned addresses as well.
     lost: BTreeSet<IpAddr>,
 }
 

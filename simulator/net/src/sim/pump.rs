@@ -45,8 +45,8 @@ impl PacketPump {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
-    /// Delivers and forwards packets once, and returns when to wake next. `None` means yield to the other ready tasks
-    /// first, so that their replies are sent together with the ACKs.
+    /// Delivers and forwards packets once, and returns when to wake next. Returns `None` if the pump should only yield,
+    /// so that the other ready tasks can write their replies before the ACKs are sent.
     fn move_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {

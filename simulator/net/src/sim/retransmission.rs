@@ -25,8 +25,8 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<Connection, Instant>);
 
 impl RetransmitTimers {
-    /// Schedules the retransmission of a packet lost at `lost`, after a partition heals. Returns its time, or `None` if
-    /// the packet can be sent immediately.
+    /// Returns the time at which TCP retransmits `packet`, which a partition has blocked from `lost` until `now`, and
+    /// stalls its connection until then. Returns `None` for a pure ACK or a non-TCP packet, which need not wait.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,

@@ -66,8 +66,8 @@ impl<S> Drop for KernelSocket<S> {
 }
 
 impl Shared {
-    /// Returns `Ready` if `boot` may connect or bind. Stays pending while the host is paused, and forever once it was
-    /// killed, so that a leaked task does not retry in a loop.
+    /// Returns `Ready` if the tasks of `boot` may connect or bind. Returns `Pending` while the host is paused. Once the
+    /// host is killed, returns `Pending` forever rather than an error, so that a leaked task does not retry in a loop.
     fn poll_can_open(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             RunState::Open => Poll::Ready(()),

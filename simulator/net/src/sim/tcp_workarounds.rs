@@ -18,8 +18,8 @@ pub(super) enum ArrivalAction {
     /// Reset both ends, as Linux does for data sent to a closed socket. turmoil-net would acknowledge and discard the
     /// data, so the sender would never notice.
     ResetBoth(Connection),
-    /// Deliver this ACK first, because the packet is a RST for a half-open connection. turmoil-net would leak that
-    /// connection, and its port could never be bound again. A completed connection is accepted and then fails.
+    /// The packet is a RST for a half-open connection, so deliver this ACK first to complete the handshake. The
+    /// listener then accepts the connection, which fails. Otherwise turmoil-net would leak it and its port.
     CompleteFirst(Packet),
 }
 
@@ -66,8 +66,8 @@ impl TcpWorkarounds {
         ArrivalAction::Deliver
     }
 
-    /// Whether the packet is a RST for an unanswered SYN. The SYN-ACK must be sent first, so that
-    /// [`TcpWorkarounds::on_arrival`] knows how to complete the handshake.
+    /// Whether `packet` is a RST for a connection whose SYN has not been answered yet. The caller must let the kernel
+    /// send its SYN-ACK first, from which [`TcpWorkarounds::on_arrival`] builds the ACK that completes the handshake.
     pub(super) fn is_early_reset(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = sender_connection(packet, segment);

@@ -22,16 +22,16 @@ pub(super) const BUCKET: &str = "backups";
 pub(super) const S3_SECRET: &str = "playground-s3";
 
 const SEED: u64 = 1;
-/// As for any simulation: unoptimized futures need more than the default stack.
+/// The stack size of the cluster's thread. Unoptimized futures need more than the default.
 const STACK_BYTES: usize = 8 << 20;
-/// The operator reports readiness only when asked, as for a readiness probe.
+/// How often to check whether the operator is ready. It does not signal readiness, so it must be polled.
 const READINESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A handle to the cluster's thread. Dropping it stops the cluster.
 pub(super) struct ClusterThread {
     ready: oneshot::Receiver<SocketAddr>,
     stop: oneshot::Sender<()>,
-    /// Closed without a result if the thread panics.
+    /// Receives the thread's result. The channel closes without a result if the thread panics.
     ended: oneshot::Receiver<Result<(), ServeError>>,
 }
 

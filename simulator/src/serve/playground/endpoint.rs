@@ -111,14 +111,15 @@ impl ApiEndpoint {
     }
 }
 
-/// There is no authentication, and a web page can reach a loopback address by WebSocket or by DNS rebinding.
+/// Whether the request has an `Origin`, or a `Host` that is neither an IP address nor `localhost`. The endpoint has no
+/// authentication, and a web page can reach a loopback address by WebSocket or by DNS rebinding.
 fn may_come_from_web_page(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let is_address = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
     headers.contains_key(header::ORIGIN) || !is_address
 }
 
-/// Adds a warning that kubectl prints, because a user's own pod fails to start with an error that does not say why.
+/// Adds a warning for kubectl to print when a pod is created. Most pods cannot start, and their error does not say why.
 fn warn_about_new_pod(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
         "299 - \"pods in the playground can run only etcd and backup agents; {USE_SHELL}\""

@@ -63,7 +63,7 @@ pub(super) fn accept(
     response.map_err(|error| ApiError::new(500, "InternalError", error.to_string()))
 }
 
-/// Returns the `Sec-WebSocket-Accept` value if the client offers [`PROTOCOL`]. kubectl offers only SPDY.
+/// Returns the `Sec-WebSocket-Accept` value. Fails unless the client offers [`PROTOCOL`]; kubectl offers only SPDY.
 fn negotiate(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));

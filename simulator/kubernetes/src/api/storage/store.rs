@@ -19,7 +19,7 @@ use crate::object::Meta;
 type ObjectsByName = BTreeMap<String, Arc<Value>>;
 type Collection = BTreeMap<String, ObjectsByName>;
 
-/// How long history is kept. Every five minutes, kube-apiserver compacts the history older than that.
+/// How long the store keeps history. Every five minutes, kube-apiserver compacts history older than five minutes.
 const HISTORY_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
 /// Events live for an hour after they were last written: `kube-apiserver --event-ttl`.
@@ -58,7 +58,7 @@ pub(crate) struct Change {
     pub(crate) encoded: OnceLock<Bytes>,
 }
 
-/// How often an object of one name was created and deleted.
+/// How many times objects with the same resource, namespace and name were created and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChurnCount {
     pub created: u64,
@@ -122,7 +122,7 @@ impl Store {
         self.revision
     }
 
-    /// The latest revision that the history no longer covers.
+    /// Returns the latest compacted revision. The history holds only the changes after it.
     pub(crate) fn compacted_revision(&self) -> u64 {
         self.compacted
     }
@@ -135,7 +135,7 @@ impl Store {
         self.collections.get(resource)?.get(namespace)?.get(name)
     }
 
-    /// The objects of a resource, of one namespace or of all, ordered by namespace and name.
+    /// Returns the objects of `resource` in `namespace` (all namespaces if `None`), ordered by namespace and name.
     pub(crate) fn list<'a>(
         &'a self,
         resource: &str,

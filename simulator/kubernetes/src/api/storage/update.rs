@@ -157,8 +157,8 @@ impl ApiServer {
         self.commit(writer, r, object)
     }
 
-    /// Whether `shown` equals the stored object. It may differ if the object was stored under an earlier version of its
-    /// CRD.
+    /// Whether `shown`, an object as clients see it, equals the stored object after conversion to the storage version.
+    /// The two can differ if the object was stored under an earlier version of its CRD.
     fn matches_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
         self.store.get(&r.id, shown.namespace(), shown.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, shown) || **stored == self.to_stored(r, (**shown).clone())
@@ -166,7 +166,7 @@ impl ApiServer {
     }
 }
 
-/// Whether a terminating object can be removed: it has no grace period, finalizers or kind-specific hold left.
+/// Whether `object` is terminating and no grace period, finalizer or rule of its kind (`is_held`) delays removal.
 pub(crate) fn can_be_removed(r: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
@@ -196,7 +196,7 @@ fn check_preconditions(
     Ok(())
 }
 
-/// Checks that the object's UID, if set, equals `stored`, which is empty if no such object exists.
+/// Returns a conflict if `object` has a UID other than `stored`, the stored object's UID (empty if none exists).
 pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored {
@@ -245,8 +245,8 @@ fn restore_server_metadata(object: &mut Value, live: &Value) {
     }
 }
 
-/// Restores all metadata from `live` except `managedFields`. A status update of a custom resource cannot change
-/// metadata, but its field ownership is recorded.
+/// Replaces the metadata of `object` with that of `live`, but keeps `managedFields`. A status update of a custom
+/// resource cannot change metadata, but the server still records which fields its manager owns.
 fn restore_all_metadata(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();

@@ -39,7 +39,7 @@ enum PathSegment {
 }
 
 impl PathSegment {
-    /// Returns the name of a struct field segment. Go's error messages omit map keys and indexes.
+    /// Returns the field name, or `None` for a map key or list index, which Go's error messages omit.
     fn field_name(&self) -> Option<&str> {
         match self {
             Self::Field(name) => Some(name),
@@ -159,8 +159,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Canonicalizes a quantity, rounding up to a multiple of `finest` billionths. Resource lists round to thousandths
-    /// (`SetDefaults_ResourceList`).
+    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `finest`, which is in units of
+    /// 1e-9. Kubernetes rounds the quantities in resource lists to 1e-3 (`SetDefaults_ResourceList`).
     fn decode_quantity(&self, value: &mut Value, finest: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
@@ -223,7 +223,7 @@ fn decode_time(value: &mut Value) -> DecodeResult {
     Ok(())
 }
 
-/// Returns Go's error for a `text` whose `part` does not match the `expected` part of `layout`.
+/// Returns Go's error for parsing `text` with the time format `layout`: `part` cannot be parsed as `expected`.
 fn time_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
     let why = format!("cannot parse {part:?} as {expected:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))
@@ -256,7 +256,7 @@ fn zero_value(of: &GoType) -> Value {
     }
 }
 
-/// Whether Go's `omitempty` drops the value: an empty optional list or map, or a zero value that is not a pointer.
+/// Whether Go's `omitempty` drops `value`: an empty list or map in an optional field, or zero in a non-pointer field.
 fn is_omitted(field: &GoField, value: &Value) -> bool {
     match (&field.of, value) {
         (GoType::List(_), Value::Array(items)) => items.is_empty() && !field.required,

@@ -150,7 +150,7 @@ impl ApiServer {
     }
 }
 
-/// Converts an invalid `resourceVersion` error to a 500. Only a list reports it as a bad request.
+/// Converts an "invalid resource version" error to a 500, as `get` and `watch` report it. `list` reports a 400.
 fn into_internal_error(error: ApiError) -> ApiError {
     let why = error.message.trim_start_matches("invalid resource version: ");
     ApiError::new(500, "", why)

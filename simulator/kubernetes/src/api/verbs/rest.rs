@@ -78,7 +78,7 @@ impl<'a> ApiCall<'a> {
         client_name(self.request)
     }
 
-    /// Rejects a `fieldManager` that is too long or contains control characters.
+    /// Rejects a `fieldManager` that is too long or has control characters. The error names `options` as its kind.
     fn check_field_manager(&self, options: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
@@ -238,8 +238,8 @@ impl ApiServer {
     }
 }
 
-/// Converts a request with a protobuf body to JSON. Returns `None` for other requests and for kinds without a protobuf
-/// form, which are later rejected as an unsupported media type.
+/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` for a patch, and if the body is
+/// not protobuf or cannot be decoded. The handler reports such errors later, when it knows the expected kind.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE);
     let is_protobuf = content_type

@@ -64,7 +64,8 @@ impl ApiServer {
         Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
     }
 
-    /// Patches the `Scale`, or replaces it if `kind` is `None`, and returns the updated parent object.
+    /// Applies the patch `given` to the `Scale` of `live`, or replaces the `Scale` with `given` if `kind` is `None`.
+    /// Returns `live` as updated.
     fn write_scale(
         &mut self,
         call: &ApiCall,
@@ -155,8 +156,8 @@ fn apply_scale(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Returns the conversion error for a server-side apply to a custom resource's scale. In kube-apiserver up to 1.34,
-/// such an apply can only share ownership of the current value.
+/// Returns the 500 error that kube-apiserver up to 1.34 gives for a server-side apply to a custom resource's `scale`.
+/// Such an apply succeeds only if it shares an already owned replica count without changing it.
 fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
     let version = scale.api_version();
     let message = format!(

@@ -38,7 +38,7 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: WatchStart,
     pub(crate) cursor: u64,
-    /// The revision that the client knows without a bookmark.
+    /// The cursor when the watch started or sent its initial events. Later bookmarks are sent only past this revision.
     pub(crate) known: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
@@ -47,7 +47,7 @@ pub struct Watch {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WatchStart {
-    /// Only the changes after the cursor.
+    /// No initial events: the watch sends only the changes after its cursor.
     Changes,
     /// An `ADDED` event for every existing object, then an `initial-events-end` bookmark.
     State,

@@ -174,7 +174,7 @@ impl ApiServer {
         Ok((writer, object))
     }
 
-    /// Parses a `Binding` or `Eviction` (`kind`), which must be named after the pod in the path.
+    /// Parses the body of a pod's `Binding` or `Eviction`, as named by `kind`. Its name must match the pod in the path.
     pub(super) fn read_subresource_body<'c>(
         &self,
         call: &'c ApiCall,
@@ -318,8 +318,8 @@ pub(crate) fn align_with_url(target: &Target, mut object: Value) -> ApiResult<Va
     Ok(object)
 }
 
-/// Like `align_with_url`, for a server-side apply to an existing object, where the name is optional. A mismatch is
-/// returned beside the object, because field conflicts are reported first.
+/// Like `align_with_url`, but for a server-side apply to an existing object, so the name is optional. If the name or
+/// namespace differs from the path, returns that error inside `Ok`, so that the caller can report conflicts first.
 pub(crate) fn align_apply_with_url(
     target: &Target,
     mut applied: Value,
@@ -346,7 +346,8 @@ fn add_object_to_error(r: &Resource, (namespace, name): (&str, &str), error: Api
     ApiError::new(500, "", message)
 }
 
-/// Removes the fields that this endpoint does not write: `status` for the main resource, and the spec for `status`.
+/// Removes from `applied` the fields that the endpoint cannot write. The `status` subresource writes only `status` and
+/// metadata. The main resource cannot write `status` if `r` has that subresource.
 fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {

@@ -18,7 +18,7 @@ pub(crate) struct ParsedBody {
     pub(crate) duplicates: Vec<String>,
 }
 
-/// Parses JSON, or YAML if the media type says so. A failure is a 400 that names the `expected` kind.
+/// Parses `body` as JSON, or as YAML if `media_type` is YAML. Fails with a 400 that names the `expected` kind.
 pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> ApiResult<ParsedBody> {
     // A JSON body is also valid YAML, but is parsed as JSON to get the same diagnostics.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();

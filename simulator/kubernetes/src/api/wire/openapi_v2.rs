@@ -74,7 +74,7 @@ impl ProtobufBuilder {
         self.with_bytes(number, &message.0)
     }
 
-    /// Appends `value` as string field `number`. Appends nothing if it is not a string.
+    /// Appends `value` as the protobuf field with tag `number`. Appends nothing if `value` is not a string.
     fn with_string(self, number: u32, value: &Value) -> Self {
         match value.as_str() {
             Some(text) => self.with_bytes(number, text.as_bytes()),

@@ -38,8 +38,8 @@ impl Query {
         self.0.iter().any(|(known, _)| known == name)
     }
 
-    /// Whether a boolean parameter is true. It is if present, as in `?watch`, unless its value is `false`, `False` or
-    /// `0`.
+    /// Whether the boolean parameter `name` is present with any value other than `false`, `False` or `0`. An empty
+    /// value, as in `?watch`, counts as true.
     pub(crate) fn is_enabled(&self, name: &str) -> bool {
         let found = self.0.iter().find(|(known, _)| known == name);
         found.is_some_and(|(_, value)| !matches!(value.as_str(), "false" | "0" | "False"))

@@ -10,7 +10,7 @@ use crate::{
     object::Key,
 };
 
-/// Holds an `S` for each Service and an `E` for each EndpointSlice. A later change never overtakes an earlier one.
+/// Holds an `S` for each Service and an `E` for each EndpointSlice. Changes take effect in the order they were queued.
 #[derive(Debug)]
 pub(crate) struct ServiceTable<S, E> {
     pub(crate) services: BTreeMap<Key, S>,

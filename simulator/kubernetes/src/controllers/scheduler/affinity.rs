@@ -38,8 +38,8 @@ fn matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Returns the required anti-affinity terms, in either direction, that match between `pod` and a placed pod. Each is
-/// paired with the node whose topology domain it excludes.
+/// Returns (term, node) for each required anti-affinity term of `pod` that selects a placed pod, or of a placed pod
+/// that selects `pod`. `node` is the placed pod's node, so `pod` must stay out of that node's topology domain.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PlacedPod],

@@ -163,7 +163,7 @@ fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodClaim
     claims.bound.iter().all(reached)
 }
 
-/// Whether the unbound PVCs can be provisioned on this node, that is, none has selected another.
+/// Whether the unbound PVCs can be provisioned on `node`: no PVC's selected-node annotation names another node.
 fn can_provision_volumes(node: &Value, claims: &PodClaims) -> bool {
     claims.unbound.iter().all(|claim| {
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())

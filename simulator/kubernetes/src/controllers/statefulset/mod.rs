@@ -131,7 +131,7 @@ fn sync_stateful_set(
     Ok(next_requeue(&state.spec, pods, cluster.now()))
 }
 
-/// Requeues the set after `minReadySeconds`, if that is set and not all replicas are available.
+/// Returns a requeue after `minReadySeconds` if that field is set and the available pods do not number `replicas`.
 fn next_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
     let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
     if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {

@@ -63,7 +63,7 @@ pub(super) fn compute_status<'a>(
     status
 }
 
-/// Whether the status has changed enough to be written. A missing count equals zero.
+/// Whether `new` has a later `observedGeneration` than `old`, or other counts or revisions. A missing count is zero.
 pub(super) fn needs_update(old: &Value, new: &Value) -> bool {
     let generation = |status: &Value| status["observedGeneration"].as_i64().unwrap_or(0);
     let same = |field: &str| {

@@ -68,7 +68,7 @@ impl Comparer {
         }
     }
 
-    /// Compares the values as the given kind. Returns whether they were compared as a leaf.
+    /// Compares `old` and `new` as maps, lists or leaves, as `how` says. Returns true if it compared them as leaves.
     fn visit_by_kind(
         &mut self,
         how: TraversalKind,
@@ -129,7 +129,7 @@ impl Comparer {
         }
     }
 
-    /// Compares the list items that share a key, normally one per side. Duplicates count as one value.
+    /// Compares the `old` and `new` list items with the key `element`. Several items on one side count as one value.
     fn visit_items_with_key(
         &mut self,
         element: &PathElement,

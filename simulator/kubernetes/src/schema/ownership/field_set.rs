@@ -105,8 +105,8 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Adds every struct field that has members below it, so that removing the set from an
-    /// object removes the field rather than leaving an empty one.
+    /// Returns this set plus every struct field that has a descendant in the set. Removing the result from an object
+    /// then removes such a field entirely, instead of leaving it empty.
     pub(super) fn with_named_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

@@ -14,7 +14,7 @@ pub(super) enum TraversalKind {
     List,
 }
 
-/// Returns how to traverse `value`. A typed node follows its schema even if the value is null.
+/// Returns how to traverse `value`. The shape of `node` decides; `value` matters only for [`Shape::Open`].
 pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
         Shape::Leaf | Shape::Scalar(_) => TraversalKind::Leaf,

@@ -17,8 +17,8 @@ pub(super) enum Operation {
     Update,
 }
 
-/// The key that identifies a field manager. `api_version` is empty for appliers, because an applier remains the same
-/// manager across API versions.
+/// The key that identifies a field manager. `api_version` is empty if the operation is `Apply`, because a manager that
+/// uses server-side apply keeps one entry across API versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ManagerId {
     pub(super) manager: String,
@@ -39,7 +39,7 @@ impl ManagerId {
         id.with_api_version(&manager.api_version)
     }
 
-    /// Sets the API version of an updater. An applier has none.
+    /// Sets `api_version` if the operation is `Update`. The ID of an `Apply` manager has no API version.
     pub(super) fn with_api_version(self, api_version: &str) -> Self {
         match self.operation {
             Operation::Apply => self,

@@ -78,8 +78,8 @@ fn contains_element(items: &[(PathElement, &Value)], element: &PathElement) -> b
     items.iter().any(|(other, _)| other == element)
 }
 
-/// Computes the order of a merged list. Items only in the live list keep their position before the next shared item;
-/// shared items follow the configuration's order.
+/// Returns the order in which to merge the live list `old` with the applied list `new`. Items in both lists follow the
+/// order of `new`. An item that is only in `old` stays ahead of the next item that is in both.
 fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<ItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();

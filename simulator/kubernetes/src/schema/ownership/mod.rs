@@ -128,8 +128,8 @@ pub fn track_update(
     result
 }
 
-/// Resets the `managedFields` timestamps in `new` to those of `live` if nothing else differs, so that the write can be
-/// skipped as a no-op.
+/// If `new` differs from `live` only in its `managedFields` timestamps, copies those timestamps from `live`, so that
+/// the caller can skip the write as a no-op.
 pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
     if !compare::equal_except_metadata(live, new) {
         // Fast path: most writes change the content, so the managers need not be decoded.
@@ -156,7 +156,7 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     })
 }
 
-/// Returns the initial managers for an update: those the client sent, otherwise the live ones.
+/// Returns the managers that an update starts from: those in `new` if the client sent any, otherwise those in `old`.
 fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
     let live = || old.map(managers::read).unwrap_or_default();
     if !manager.subresource.is_empty() {

@@ -2,9 +2,11 @@
 //! is unaffected.
 //!
 //! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34) that affect clients that
-//! apply replicas. Updaters are identified by API version, which differs in the `Scale`, so on the way back their
-//! ownership of replicas moves to a separate entry without a time. If an updater has two entries, the next write reads
-//! the last. A scale of zero has no replicas field to own, and no owner is recorded afterwards.
+//! apply replicas:
+//! - An `Update` manager's identity includes the API version, which differs in the `Scale`. When ownership is copied
+//!   back to the object, that manager's replicas field therefore moves to a separate entry without a time.
+//! - If an `Update` manager has two entries, the next write reads only the last one.
+//! - A `Scale` with zero replicas omits the replicas field, so the field has no owner afterwards.
 
 use serde_json::Value;
 
@@ -47,7 +49,7 @@ impl<'a> ScaleOwners<'a> {
         scale
     }
 
-    /// Updates the `managedFields` of `object`, which has version `api_version`, from the written `scale`.
+    /// Copies the owners of the replicas field from the written `scale` to `object`, whose version is `api_version`.
     pub fn copy_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
         let owners = managers::read(scale);
         let replicas = FieldSet::from_paths([self.replicas]);

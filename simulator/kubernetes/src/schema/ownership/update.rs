@@ -17,7 +17,7 @@ use super::{
 };
 use crate::schema::types::TypeSchema;
 
-/// Removes changed and removed fields from all managers except `me`, and drops empty entries.
+/// Takes the fields that `change` sets or removes away from every manager except `me`, and drops empty entries.
 ///
 /// # Errors
 ///
@@ -80,7 +80,7 @@ pub(super) fn record_update(
     managers.insert(me, entry);
 }
 
-/// The maximum number of `Update` entries. The oldest beyond it are merged per API version.
+/// The maximum number of `Update` entries. If there are more, the oldest are merged into one entry per API version.
 const MAX_UPDATE_MANAGERS: usize = 10;
 
 /// Merges the oldest updaters beyond the cap into an entry named `ancient-changes`.

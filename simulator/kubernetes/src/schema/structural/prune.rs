@@ -23,7 +23,7 @@ struct Pruner {
 }
 
 impl Pruner {
-    /// `root` is true at the top level of the object or of an embedded resource.
+    /// Prunes `value` recursively. `root` is true at the top level of the object or of an embedded resource.
     fn visit(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath, root: bool) {
         let preserve = schema.is_some_and(|schema| schema.preserves_unknown);
         match value {

@@ -22,7 +22,7 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     errors: Vec<FieldError>,
-    /// The number of checks that passed. If all alternatives fail, the one with the most passes is reported.
+    /// The number of checks that passed. If all `anyOf` or `oneOf` branches fail, the one that passed most is reported.
     passed: usize,
 }
 
@@ -54,7 +54,7 @@ fn validate_value(
     outcome
 }
 
-/// Validates a value without ratcheting at this level.
+/// Validates `value` and reports its errors even if it equals `old`. Errors in unchanged children are still ignored.
 fn validate_strictly(
     value: &Value,
     old: Option<&Value>,
@@ -192,7 +192,7 @@ fn check_combinators(
     }
 }
 
-/// Returns the first of the alternatives with the most checks passed.
+/// Returns the outcome that passed the most checks. A tie goes to the first.
 fn closest_match(outcomes: Vec<Outcome>) -> Outcome {
     let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
     best.unwrap_or_default()

@@ -22,8 +22,8 @@ pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
-    /// The serialized Go zero value of this kind. A create is tracked as a change from it, which decides whether a
-    /// parent field gets its own `managedFields` entry.
+    /// The JSON of this kind's Go zero value. Ownership for a create is computed from the difference to this value, so
+    /// a parent field that is already present here is not itself listed in `managedFields`.
     pub(super) zero: Value,
     /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,

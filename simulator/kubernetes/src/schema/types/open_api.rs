@@ -68,8 +68,8 @@ fn add_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
     fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
 }
 
-/// Builds the type node for `schema`. `open` is true if an ancestor preserves unknown fields, which applies to all
-/// descendants for field ownership (unlike for pruning).
+/// Builds the type node for `schema`. `open` is true if an ancestor sets `x-kubernetes-preserve-unknown-fields`. For
+/// field ownership, unlike for pruning, all descendants inherit that setting.
 fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
 }

@@ -28,8 +28,8 @@ fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
-/// Sorts a merged list. Items named in `$setElementOrder`, or else in the patch, follow that order. Items only in the
-/// live list keep their position relative to the others.
+/// Sorts `merged`. Items listed in `order` (the `$setElementOrder` list), or in `patch` if `order` is `None`, follow
+/// that list's order. The remaining items are placed among them according to their position in `live`.
 pub(super) fn reorder(
     merged: Vec<Value>,
     live: &[Value],

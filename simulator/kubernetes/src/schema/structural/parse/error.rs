@@ -9,8 +9,8 @@ pub enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
-        /// The location in the schema, such as `openAPIV3Schema.properties[spec].type`. It omits the prefix, which
-        /// depends on the CRD's list of versions.
+        /// The location in the schema, such as `openAPIV3Schema.properties[spec].type`. It omits the path from the
+        /// CRD's root to the schema, which depends on the CRD's list of versions.
         path: String,
         /// The error message, such as `Required value: must not be empty for specified object fields`.
         problem: String,

@@ -41,7 +41,7 @@ const RESERVED_WORDS: &[&str] = &[
     "while",
 ];
 
-/// Converts a resource. `apiVersion`, `kind` and the name are visible even if the schema omits them.
+/// Converts a whole resource to CEL. Rules always see `apiVersion`, `kind`, `metadata.name` and `generateName`.
 pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
     let Value::Object(fields) = object else {
         return from_json(object, Some(schema));

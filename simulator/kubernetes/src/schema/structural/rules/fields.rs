@@ -10,8 +10,8 @@ use kube_cel::cel::{
 use super::cel_value;
 use crate::schema::structural::schema::{JsonType, Schema};
 
-/// The schema of a CEL expression, and whether it is a whole resource with metadata. `None` if the expression is
-/// computed or refers to a value without a schema.
+/// The schema of a CEL expression's value, and whether that value is a whole resource with metadata. `None` if the
+/// value is computed rather than selected from `self` or `oldSelf`, or if it has no schema.
 type InferredType<'a> = Option<(&'a Schema, bool)>;
 
 /// Checks a CEL rule against the schema.
