@@ -107,7 +107,7 @@ pub(super) struct ClusterFiles {
 }
 
 impl ClusterFiles {
-    /// Whether the snapshot of a backup is in the store. In a replicated bucket, its manifest may arrive hours earlier.
+    /// Whether the store has the snapshot of `backup`. A replicated bucket may get the manifest hours earlier.
     pub(super) fn has_snapshot(&self, backup: &StoredBackup) -> bool {
         self.all.contains(&backup.snapshot_path())
     }
@@ -190,7 +190,7 @@ pub(super) async fn read_manifest(
     Ok(StoredBackup { manifest: Manifest { path, ..manifest }, file: file.clone() })
 }
 
-/// Returns `None` for a manifest that is corrupt or from a later release, so that the caller can try other backups.
+/// Reads the manifest `file`. Returns `None` if it is corrupt or from a later release, so that callers can skip it.
 pub(super) async fn read_manifest_if_valid(
     store: &Arc<dyn ObjectStore>,
     file: &Path,

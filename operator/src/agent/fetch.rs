@@ -117,7 +117,7 @@ async fn fetch_cluster_backup(
     Ok((stored.manifest, reached))
 }
 
-/// Fails if the staged database exceeds the backend quota, which would otherwise only show at the first write.
+/// Fails if the staged database reaches the backend quota. etcd would only report that at the first write.
 async fn check_quota(
     job: &FetchJob,
     staging: &Arc<dyn ObjectStore>,
@@ -133,7 +133,7 @@ async fn check_quota(
 }
 
 /// Deletes all files in `data_dir`, such as those of an earlier attempt, because `etcdutl` requires an empty directory.
-/// A backup is only fetched for a directory in which no member has run.
+/// No member's data is lost: a backup is only fetched for a directory in which no member has run.
 async fn clear_directory(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), FetchError> {
     let folder = Path::from(data_dir);
     let cleared = async {

@@ -63,7 +63,7 @@ pub enum FetchError {
         /// The newest backups in the store.
         others: Vec<StoredBackup>,
     },
-    /// The store lacks an object that the latest state needs.
+    /// The store lacks a snapshot or log file that is needed to restore the latest state.
     #[error(transparent)]
     Incomplete(#[from] LatestStateIncomplete),
     #[error("failed to read change log file {0}")]
@@ -182,7 +182,7 @@ impl fmt::Display for NearestRevisions {
 #[derive(Debug, thiserror::Error)]
 pub struct LatestStateIncomplete {
     pub(super) gap: RevisionGap,
-    /// A backup beyond the gap whose snapshot is missing.
+    /// The name of a backup that is newer than the last restorable revision, but whose snapshot is not in the store.
     pub(super) backup: Option<String>,
 }
 
@@ -242,7 +242,7 @@ pub enum RawSnapshotError {
         /// The name of the format, such as `gzip`.
         with: &'static str,
     },
-    /// The file is from a newer minor version of etcd. It does not record a patch version.
+    /// The file was written by a newer minor version of etcd than `reader`. Such files record no patch version.
     #[error(
         "{file} was written by etcd {made}, which {reader} cannot read: set spec.version to a \
          {made} release"

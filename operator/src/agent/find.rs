@@ -26,15 +26,15 @@ use super::{
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
-/// The maximum gap between a target time and the last timestamp in the log before it. A running log archiver writes one
-/// at least every five minutes, so a longer gap may hide writes.
+/// The maximum gap between a restore's target time and the last log timestamp before that time. A running log archiver
+/// writes a timestamp at least every five minutes, so a longer gap means that writes may be missing.
 const MAX_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy)]
 pub(super) struct BackupQuery<'a> {
     /// Name of a backup, or `latest`.
     pub(super) from: &'a str,
-    /// Whether `latest` is a literal backup name.
+    /// Whether `from` is always a backup's name, even if it is `latest`.
     pub(super) by_name: bool,
     /// The revision or time to restore to.
     pub(super) to: Option<RestoreTarget>,
@@ -42,7 +42,7 @@ pub(super) struct BackupQuery<'a> {
     pub(super) prefix: &'a str,
     /// The etcd version that will restore the backup. Backups from a later minor version are skipped.
     pub(super) reader: Option<EtcdVersion>,
-    /// Whether to reach the backup by replaying the log from the previous one, in order to test the log.
+    /// Whether to test the change log, by restoring the previous backup and replaying the log up to the requested one.
     pub(super) through_log: bool,
     /// The keys that decrypt the log files, whose timestamps are needed to resolve a target time.
     pub(super) keys: &'a Identities,
@@ -54,7 +54,7 @@ impl BackupQuery<'_> {
     }
 }
 
-/// Finds the backup and log files that match `query`. Fails unless exactly one cluster with this name has a match.
+/// Finds the backup and log files that match `query`. Fails unless exactly one UID of `cluster` has a match.
 pub(super) async fn select_backup(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -78,7 +78,7 @@ pub(super) async fn select_backup(
     }
 }
 
-/// Builds the error for a search without a match. It lists the newest of the manifests in `files`.
+/// Builds the error for a `query` that matched no backup. The error lists the newest backups among `files`.
 async fn not_found_error(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -158,8 +158,8 @@ async fn search_cluster(
     Ok(found.collect())
 }
 
-/// Returns the backup before `backup` and the log files that lead from it to `backup`. Returns `None` if the log has a
-/// gap, or if no earlier backup is usable with this etcd version and these keys.
+/// Selects the backup that precedes `backup`, and the log files between the two. Returns `None` if the log has a gap,
+/// or if the etcd version and keys in `query` cannot read an earlier backup.
 async fn select_via_previous_backup(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -231,7 +231,8 @@ fn select_for_revision(
     Vec::new()
 }
 
-/// Returns the history active at `time`, the last revision known to exist then, and the log timestamp that shows it.
+/// Looks up `time` in the change log. Returns the cluster's history at that time, the last revision that the log
+/// records by then, and the log's timestamp for that revision. Returns `None` if the log does not cover `time`.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,
@@ -276,7 +277,7 @@ async fn revision_at_time(
     Ok(Some((history, revision, logged)))
 }
 
-/// Returns the last timestamp in a log file that is not after `time`, and the last revision before that timestamp.
+/// Returns the last timestamp in `file` that is at or before `time`, and the revision that the log had reached by then.
 async fn last_timestamp_before(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,

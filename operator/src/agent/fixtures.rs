@@ -36,7 +36,7 @@ pub(super) fn manifest(name: &str, time: Timestamp, revision: i64, history: Hist
     })
 }
 
-/// Parses a job for the cluster `shop/demo/u` on a store volume. `flags` are added, and override these.
+/// Parses a job from `flags`. The cluster defaults to `shop/demo/u`, the member to `m` and the store to a volume.
 pub(super) fn parse_job<Job: Args>(flags: &str) -> Job {
     let common = r#"agent --member m --cluster shop/demo/u --store {"volume":{"claimName":"c"}}"#;
     let line = common.split(' ').chain(flags.split_whitespace());

@@ -173,7 +173,7 @@ impl<C> TimeoutClient<C> {
         }
     }
 
-    /// Whether `error` is a DNS failure, and the first one occurred more than `DNS_FAILURE_TIMEOUT` ago.
+    /// Whether `error` is a DNS failure, and the first DNS failure occurred more than `DNS_FAILURE_TIMEOUT` ago.
     fn is_persistent_dns_failure(&self, error: &legacy::Error) -> bool {
         // hyper's connector has no error type for DNS failures, so match its message.
         error.is_connect()

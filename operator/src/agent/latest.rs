@@ -27,7 +27,8 @@ pub(super) async fn find_latest_state(
     Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
 }
 
-/// The highest revision that the store can restore of the history that `job` continues; `None` if that is not known.
+/// Returns the highest revision that the store can restore for the cluster of `job`. Returns `None` if the store cannot
+/// be read, or if its newest history has a different number of quorum recoveries than `job`.
 pub(super) async fn restorable_revision(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -42,7 +43,8 @@ pub(super) async fn restorable_revision(
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
 }
 
-/// All readable manifests, the newest first. An unreadable newest one is an error, because it may be the latest state.
+/// Reads the manifests in `files`, newest first. Skips invalid ones, but fails if the newest is invalid, because that
+/// backup may hold the latest state.
 async fn read_backups(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterFiles,
@@ -99,8 +101,8 @@ fn select_latest_state(
     }
 }
 
-/// Returns the newest backup of the history with the most quorum recoveries. Time alone is not enough: a backup carries
-/// its request time, so one that waited through a quorum recovery looks older than it is.
+/// Returns the newest backup of the history with the most quorum recoveries. Comparing times is not enough: a backup
+/// records when it was requested, which may be before a quorum recovery even if the snapshot was taken after it.
 fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(HistoryId { cluster, .. }) = backup_history(&backups[0]) else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
@@ -109,7 +111,8 @@ fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// The last revision of a log that is newer than every backup, and whose history has no manifest in the store.
+/// Returns the last revision in orphaned log files: files that are newer than all `backups`, and belong to a history
+/// that has no backup in the store.
 fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| backup_history(it) != Some(history));

@@ -89,7 +89,8 @@ impl ClusterPath {
         self.path_segments(prefix).map(part).collect()
     }
 
-    /// Returns the cluster's directory and, if it differs, the doubly escaped one that earlier releases wrote to.
+    /// Returns the cluster's directory, followed by the directory that earlier releases used if that is a different
+    /// one. Those releases escaped the path twice.
     pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
         let mut folders = vec![self.directory(prefix), Path::from(escaped.as_ref())];
@@ -110,8 +111,8 @@ pub(super) fn replace_suffix(file: &Path, suffix: &str, other: &str) -> Path {
     path.expect("replacing the suffix keeps a path valid")
 }
 
-/// Returns the file stem that a backup's snapshot and manifest share. The revision is zero-padded to sort as text. A
-/// hash of `name` separates backups with the same second and revision.
+/// Returns the file stem that a backup's snapshot and manifest share. The revision is zero-padded, so that stems sort
+/// correctly. A hash of `name` tells apart two backups that have the same revision and were requested in one second.
 pub(super) fn backup_file_stem(time: Timestamp, revision: i64, name: &str) -> String {
     let time = time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ");
     format!("{time}-{revision:019}-{}", short_name_hash(name))

@@ -38,7 +38,7 @@ pub const EXIT_NEEDS_BACKUP: u8 = 3;
 pub const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The alias that selects the newest backup.
 pub const LATEST_BACKUP: &str = "latest";
-/// The target of an in-place restore that stands for the highest revision in the store. No EtcdBackup can have this name.
+/// The in-place restore target that means "the highest revision in the store". It is not a valid EtcdBackup name.
 pub(crate) const LATEST_TARGET: &str = "@latest";
 
 /// The metric with the last revision that the continuous backup has stored.
@@ -79,7 +79,7 @@ pub struct Manifest {
     /// Whether etcd authentication was enabled. `None` if that was not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
-    /// The cluster ID and the number of quorum recoveries. Earlier releases recorded it only with continuous backup.
+    /// The cluster ID and the number of quorum recoveries. Earlier releases set this field only with continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     pub path: String,
@@ -102,7 +102,7 @@ pub struct AgentOutcome {
     pub pruned: Vec<String>,
 }
 
-/// Precedes the reason in a failure message. It comes last because the kubelet keeps only the end of a long message.
+/// Separates a failure message from its reason. The reason comes last, because the kubelet keeps only a message's end.
 const REASON_SEPARATOR: &str = "\nreason=";
 
 /// The termination message of an agent that has succeeded.

@@ -125,14 +125,15 @@ async fn find_prunable_files(
     Ok((backups, orphaned_snapshots(&files, job.time)))
 }
 
-/// Returns the time of the backup that is needed to restore to the start of the point-in-time recovery window.
+/// Returns the time of the last backup before the point-in-time recovery window, or else of the oldest backup. A
+/// restore to the start of the window needs that backup.
 fn base_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }
 
-/// Returns the times of the backups in the recovery window that follow a gap in the change log. The log after a gap can
-/// only be restored from them.
+/// Returns the times of the backups in the recovery window that follow a gap in the change log. These backups must be
+/// kept, because the log after a gap cannot be replayed onto an earlier backup.
 fn backups_after_log_gaps(
     backups: &[StoredBackup],
     files: &[ObjectMeta],

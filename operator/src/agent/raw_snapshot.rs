@@ -112,7 +112,7 @@ pub(super) async fn validate_and_rewrite(
     Ok(backup)
 }
 
-/// Returns `file` below the store's prefix, and verbatim, because users often paste a path that includes the prefix.
+/// Returns the paths to try for `file`: with the store's prefix, then without it, as users often include it in `file`.
 pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
@@ -152,7 +152,7 @@ async fn find_snapshot_file(
     Err(RawSnapshotError::NotFound { file: paths[0].to_string(), nearby }.into())
 }
 
-/// Reads the start of a database, which holds the two meta pages. Every write changes one of them.
+/// Reads the two bbolt meta pages at the start of a database. Every write to the database changes one of these pages.
 async fn read_meta_pages(
     store: &Arc<dyn ObjectStore>,
     found: &ObjectMeta,

@@ -16,7 +16,8 @@ use super::{
     packing::Identities,
 };
 
-/// Returns the backup's result `outcome`, unless the target of the restore that follows cannot be restored.
+/// Checks that the store can restore the target in `--leads-to` or `--opens`. If it can, or if `job` has no target,
+/// returns `outcome`, the result of the backup.
 pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,

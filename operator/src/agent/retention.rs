@@ -23,7 +23,7 @@ pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBac
     last.copied().chain(days).chain(weeks).collect()
 }
 
-/// Returns the last timestamp of each of the `spans` most recent periods. `span` maps a timestamp to its period.
+/// Groups `times` by the period that `span` returns, and returns the last time in each of the newest `spans` groups.
 fn last_per_period<T: PartialEq>(
     times: &BTreeSet<Timestamp>,
     spans: u32,

@@ -23,7 +23,7 @@ pub(super) struct RestoreSelection {
     pub(super) log: Vec<Path>,
     /// The target revision. `None` means the backup's own revision.
     pub(super) to: Option<i64>,
-    /// The revision to compact the result to, so that it matches the backup under test.
+    /// When the change log is tested: the tested backup's compaction revision, to which the restored data is compacted.
     pub(super) compact: Option<i64>,
     /// The result contains every write that was acknowledged before this time.
     pub(super) time: Option<Timestamp>,

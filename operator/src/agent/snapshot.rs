@@ -25,7 +25,7 @@ const CHECKSUM_BYTES: usize = 32;
 /// Database page sizes are a multiple of this many bytes. `etcdctl` uses the same value to detect a trailing checksum.
 pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 
-/// The size of an upload part, which is buffered in memory. Larger only if the file would exceed `MAX_UPLOAD_PARTS`.
+/// The size of an upload part, which is buffered in memory. Parts grow if a file would need over `MAX_UPLOAD_PARTS`.
 const MIN_PART_BYTES: u64 = 8 << 20;
 /// The maximum number of parts per upload. Stores allow 10,000, and some require equal sizes.
 const MAX_UPLOAD_PARTS: u64 = 9_000;

@@ -72,8 +72,8 @@ pub(super) fn check_supported_format(header: &[u8], file: &Path) -> Result<(), F
     })
 }
 
-/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Keeps the file only if `verify`
-/// accepts the result of the checksum verification.
+/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Passes the result of the checksum
+/// check to `verify`, and discards the file if `verify` returns an error.
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
     from: &Path,

@@ -170,8 +170,8 @@ impl EtcdBackupStatus {
     }
 }
 
-/// The annotation that records when a completed EtcdBackup was requested. A copy of the object keeps it, and so refers
-/// to the same data.
+/// The annotation that records when a completed EtcdBackup was requested. A copy of the EtcdBackup keeps the
+/// annotation, and therefore refers to the same stored backup.
 pub(crate) const ASKED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {

@@ -19,7 +19,7 @@ use crate::k8s::quantity;
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const VERBATIM_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
-/// Fields that a scalar sets when it is written in place of an object: `clusterRef: demo`, `storage: 8Gi`.
+/// The fields that receive a scalar written in place of an object. For example, `storage: 8Gi` sets `storage.size`.
 const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
 /// The schema `format` of a Kubernetes quantity.
@@ -279,8 +279,8 @@ impl SpecParser<'_> {
     }
 }
 
-/// Drops a field that has its default value if the user also wrote it in another case (`Size` next to `size`). CRDs of
-/// earlier releases fill in such defaults, and the user's value must win.
+/// Removes each field that has its default value and also appears with other capitalization (`size` next to `Size`).
+/// The CRDs of earlier releases fill in such defaults, which must not override the value that the user wrote.
 fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {
@@ -294,7 +294,7 @@ fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> M
     written
 }
 
-/// Whether `bare` may be shorthand for the object at `path`. Arrays and `spec` itself do not qualify.
+/// Whether the value `bare` may stand for the object at `path`. False if `bare` is an array or `path` is `spec`.
 fn can_be_shorthand(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }

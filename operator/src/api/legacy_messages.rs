@@ -5,7 +5,7 @@
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 
-/// The reason for an EtcdBackup's `status.message`.
+/// Infers an EtcdBackup's `status.reason` from its `status.message`.
 pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
     use BackupWaitReason::*;
     let fragments = [
@@ -27,7 +27,7 @@ pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
     }
 }
 
-/// Whether an error about a restore's source only says that the API server did not answer.
+/// Whether `message`, an error from looking up a restore's source, means that a request to the API server failed.
 pub(crate) fn is_transient(message: &str) -> bool {
     message.starts_with("failed to")
 }

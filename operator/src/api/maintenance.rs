@@ -53,8 +53,8 @@ pub enum InvalidWindow {
 /// The largest daylight saving shift of any time zone.
 const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// The maximum number of cron occurrences to examine. Covers one per minute within `MAX_DST_SHIFT` on either side of
-/// now.
+/// The maximum number of cron occurrences to examine. It is enough for a schedule that fires every minute, from
+/// `MAX_DST_SHIFT` before the current time to `MAX_DST_SHIFT` after it.
 const MAX_CRON_OCCURRENCES: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

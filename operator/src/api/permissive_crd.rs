@@ -36,8 +36,8 @@ const DEFAULTED_FIELDS: [&str; 2] = ["size", "version"];
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Returns the validation keywords that the CRD of `kind` keeps. Earlier releases deserialize a whole list strictly, so
-/// after a rollback one object with `clusterRef: demo` would break the listing of all others.
+/// Returns the validation keywords that the CRD of `kind` keeps, so that a rollback of the operator is safe. Earlier
+/// releases fail to list any objects of a kind if they cannot parse one of them, such as one with `clusterRef: demo`.
 fn retained_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
@@ -143,8 +143,8 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a field's type to its description, because `kubectl explain` shows `<Object>` for a relaxed field.
-/// A field without a description, as in embedded Kubernetes types, gets one if it `loses_type`.
+/// Appends a field's type to its description, because `kubectl explain` shows `<Object>` for a relaxed field. If the
+/// field has no description, as in embedded Kubernetes types, adds one only if `loses_type` is true.
 fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

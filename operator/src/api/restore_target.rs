@@ -6,7 +6,7 @@ use std::{fmt, str::FromStr};
 
 use jiff::Timestamp;
 
-/// Precedes a restore target where an EtcdBackup name is otherwise expected. Object names cannot contain it.
+/// The prefix that tells a restore target from an EtcdBackup name, as in `@812344`. Object names cannot contain it.
 pub(crate) const TARGET_PREFIX: char = '@';
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,8 @@ impl FromStr for RestoreTarget {
     }
 }
 
-/// Rewrites the zone as `date`, Go and PostgreSQL print it (`UTC`, `-0500`, `+0100 CET`) into an RFC 3339 offset.
+/// Converts the time zone in `text` to an RFC 3339 offset. Accepts the forms that `date`, Go and PostgreSQL print:
+/// `UTC`, `-0500` and `+0100 CET`.
 fn normalize_time_zone(text: &str) -> String {
     let is_offset = |part: &str| part.starts_with(['+', '-']);
     let is_utc = |part: &str| ["UTC", "GMT", "Z"].iter().any(|it| it.eq_ignore_ascii_case(part));

@@ -124,7 +124,7 @@ impl EtcdClusterStatus {
         is_new && self.members.iter().all(|it| it.version.is_none())
     }
 
-    /// Whether the cluster has an ID and is past the first start of its members.
+    /// Whether the status has a cluster ID, and the bootstrap no longer waits for a first member to answer.
     pub(crate) fn has_started(&self) -> bool {
         self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
@@ -135,7 +135,7 @@ impl EtcdClusterStatus {
         Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }
     }
 
-    /// Returns a copy for a CRD that lacks `beganAgain`, or `None` if no member has that field set.
+    /// Returns a copy with `beganAgain` cleared, for CRDs that lack that field. `None` if no member has it set.
     pub(crate) fn without_began_again_field(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =

@@ -127,7 +127,7 @@ pub struct RunningVersions {
 }
 
 impl RunningVersions {
-    /// Whether `to` is an older minor release than every member runs, so that etcd must first prepare its databases.
+    /// Whether every member runs a later minor release than `to`. If so, etcd must first downgrade the databases.
     #[must_use]
     pub fn is_minor_downgrade(self, to: EtcdVersion) -> bool {
         self.earliest.is_later_minor_than(to)
@@ -232,8 +232,8 @@ impl EtcdVersion {
         }
     }
 
-    /// Returns the first patch that stops users from watching other users' keys, or `None` if this version has that
-    /// fix.
+    /// Returns the patch release that fixes GHSA-xg4h-6gfc-h4m8, which lets users watch keys that they may not read.
+    /// Returns `None` if this version already has the fix.
     #[must_use]
     pub fn watch_leak_fixed_in(self) -> Option<Self> {
         let patch = self.minor_release()?.watch_leak_fix;

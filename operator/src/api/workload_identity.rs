@@ -9,8 +9,8 @@ pub(crate) struct TokenAudiences {
     pub(crate) of_exchange: String,
 }
 
-/// Returns the audiences for a workload identity provider, given with or without Google's API host. A GKE cluster is a
-/// provider in its project's pool.
+/// Returns the audiences for `provider`, the resource name of a workload identity provider or of a GKE cluster, with or
+/// without Google's API host. A GKE cluster acts as a provider in its project's workload identity pool.
 pub(crate) fn google_audiences(provider: &str) -> Option<TokenAudiences> {
     let provider = provider.trim();
     let name = &provider[provider.find("projects/")?..];

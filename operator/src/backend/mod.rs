@@ -37,8 +37,8 @@ pub trait Dial: Send + Sync {
         Box::pin(std::future::ready(Err(unable)))
     }
 
-    /// Sends an HTTP GET to `host:port` and returns the body. A member that serves no clients still serves its metrics.
-    /// The default implementation returns an error, so such a member counts as unresponsive.
+    /// Sends an HTTP GET to `host:port` and returns the body. Used for metrics, which a member serves even when it
+    /// serves no clients. The default implementation returns an error, so such a member counts as unresponsive.
     fn page(
         &self,
         host: &str,

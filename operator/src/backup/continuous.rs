@@ -11,7 +11,7 @@ use crate::{
     observe::{ArchiverView, BackupsView, ContinuousBackupView},
 };
 
-/// Minimum time that log archiving must stall before it is reported. Two upload intervals apply if they are longer.
+/// A stall of log archiving is reported after this time or after two upload intervals, whichever is longer.
 const MIN_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 fn stall_timeout(backups: &BackupsView) -> SignedDuration {
@@ -19,7 +19,8 @@ fn stall_timeout(backups: &BackupsView) -> SignedDuration {
     MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
-/// Returns the `BackedUp` condition for continuous backup, or `None` if it is disabled or there is nothing to report.
+/// Returns the `BackedUp` condition for continuous backup. Returns `None` if continuous backup is disabled, or if it is
+/// not behind but has no archiver pod or no recovery window yet.
 pub(super) fn continuous_condition(
     backups: &BackupsView,
     now: Timestamp,

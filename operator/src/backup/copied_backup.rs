@@ -1,4 +1,4 @@
-//! Detects EtcdBackups that were copied, by hand or with their namespace. A copy does not request a new backup.
+//! Detects EtcdBackups that were copied, by hand or with their namespace. The operator takes no new backup for a copy.
 //!
 //! A copy's name, annotations or labels point to another cluster, or to a time before this cluster existed.
 //! This module does not check that the store has the data.

@@ -12,9 +12,9 @@ use crate::{
     observe::{BackupsView, DrillCluster},
 };
 
-/// Age from which an error fails a drill. Earlier errors are tolerated, because the store may be briefly unavailable.
+/// An error fails a drill once the drill is this old. Until then, the store may just be briefly unavailable.
 const DRILL_ERROR_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
-/// The maximum duration of a drill of any size. Pods that download a backup are terminated by then.
+/// The time limit for a drill, whatever the size of the backup. Pods that download a backup are terminated by then.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<
     cluster.compared.clone().or(given_up)
 }
 
-/// Returns the latest schedule time for which no drill has started yet.
+/// Returns the most recent time in the drill schedule, or `None` if no new drill is due for that time.
 fn due_drill_time(backups: &BackupsView, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
     let last = backups.drill.scheduled.as_ref().map(|it| it.0);

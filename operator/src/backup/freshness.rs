@@ -11,7 +11,7 @@ use crate::{
     observe::BackupsView,
 };
 
-/// Time after the second missed scheduled backup until the latest backup counts as too old.
+/// The latest backup counts as too old this long after the second scheduled backup in a row was missed.
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The status, reason and message of the `BackedUp` condition.

@@ -35,7 +35,7 @@ const MAX_DEFAULT_QUOTA: i128 = 8 << 30;
 const MIN_DEFAULT_QUOTA: i128 = 16 << 20;
 
 impl Defaults {
-    /// Returns the name that records these defaults on a cluster's objects, or `None` for etcd's own.
+    /// Returns the name under which a cluster's objects record this set of defaults. [`Self::Etcd`] has no name.
     #[must_use]
     pub fn recorded_name(self) -> Option<&'static str> {
         match self {
@@ -53,7 +53,7 @@ impl Defaults {
         known.into_iter().find(|it| it.recorded_name() == Some(name)).unwrap_or(Self::Bounded)
     }
 
-    /// Returns the maximum number of concurrent learners. Older etcd releases have their own limit.
+    /// Returns the maximum number of concurrent learners. etcd before 3.6 allows only one, whatever this returns.
     #[must_use]
     pub fn max_learners(self) -> usize {
         if self == Self::Joined { 1 } else { MAX_LEARNERS }

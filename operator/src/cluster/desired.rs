@@ -43,7 +43,7 @@ pub struct Desired {
     pub defragmentation: Defragmentation,
     /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
-    /// The unparsed time from which the user has approved maintenance outside a window.
+    /// The unparsed value of the maintenance annotation: a time from which maintenance may run outside a window.
     pub approved_at: Option<String>,
     /// Whether the cluster is paused, so that the operator leaves its members unchanged.
     pub paused: bool,
@@ -67,7 +67,7 @@ pub struct Desired {
     pub template_hash: String,
     /// Value of the `recover-quorum` annotation, which approves rebuilding the cluster from one surviving member.
     pub recovery_token: Option<String>,
-    /// The serialized last valid spec, recorded as a fallback in case a later spec is invalid.
+    /// The last valid spec, serialized. The operator records it, and falls back to it if a later spec is invalid.
     pub followed: Option<String>,
     pub generation: Option<i64>,
     pub deleting: bool,
@@ -103,7 +103,7 @@ pub struct RestoreSource {
     pub cluster: String,
     /// The backup's name, `latest`, or the path of a file.
     pub backup: String,
-    /// Whether the source is a snapshot file from etcd's own tools, with no known cluster.
+    /// Whether `backup` is the path of an `etcdctl` snapshot or of a member's `db` file. If so, `cluster` is empty.
     pub is_file: bool,
     /// Whether the source is a member's data directory, whose WAL is also replayed.
     pub is_data_dir: bool,
@@ -119,15 +119,15 @@ pub struct RestoreSource {
     pub replaces: Option<String>,
     /// Whether the data that the restore replaces has not been backed up.
     pub unsaved: bool,
-    /// The directory on the first member's volume with data left over from an earlier in-place restore, if that data
-    /// was backed up.
+    /// A directory that an earlier in-place restore left on the first member's volume. Set only if its data was backed
+    /// up, so that the directory can be deleted.
     pub backed_up: Option<String>,
-    /// Whether to keep revisions unchanged, so that the data can be compared. Clients that saw later revisions would
-    /// not notice the restore.
+    /// Whether to keep the backup's revisions, so that a drill can compare the data. Other restores start at a higher
+    /// revision, because clients that saw later revisions would otherwise not notice the restore.
     pub exact: bool,
-    /// Whether to also verify the archived log that leads up to the backup.
+    /// Whether to test the change log, by restoring the previous backup and replaying the log up to `backup`.
     pub through_log: bool,
-    /// Whether the backup is known to be encrypted, or any file needed to reach the target may be.
+    /// Whether the restore may need decryption keys, for the backup itself or for another file that leads to `to`.
     pub is_encrypted: bool,
     /// The Secret with the decryption keys.
     pub keys: Option<SecretReference>,
@@ -161,7 +161,7 @@ pub enum PeerListeners {
 }
 
 impl PeerListeners {
-    /// Returns the listeners needed to move from the current `peers` mode to TLS (`over_tls`) or to plaintext.
+    /// Returns the peer listeners that members need. `peers` is the current state, and `over_tls` the desired one.
     #[must_use]
     pub fn for_transition(peers: PeerConnections, over_tls: bool) -> Self {
         match (over_tls, peers) {

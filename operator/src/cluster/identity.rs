@@ -97,8 +97,8 @@ impl ClusterIdentity {
         (ordinal.to_string() == digits).then_some(ordinal)
     }
 
-    /// Returns the name to display for an external member. Falls back to its ID if the name is empty, clashes with a
-    /// managed member's, or could pass for a command in a message.
+    /// Returns the name to display for an external member. Uses `id` if `name` is empty, is a managed member's name, or
+    /// has control or shell characters, which could make part of a message look like a command.
     #[must_use]
     pub fn external_member_name(&self, id: u64, name: &str) -> String {
         let is_taken =
@@ -282,7 +282,7 @@ impl ClusterIdentity {
         peer_urls.iter().find_map(|url| self.ordinal_of_url(url))
     }
 
-    /// Returns the DNS domain of the first peer URL that belongs to this cluster under any domain.
+    /// Finds the first of `peer_urls` that names a member of this cluster in any DNS domain, and returns that domain.
     #[must_use]
     pub fn domain_from_peer_urls<'a>(
         &self,
@@ -295,7 +295,7 @@ impl ClusterIdentity {
         })
     }
 
-    /// The member ID that etcd gives to this ordinal when the cluster is bootstrapped with it.
+    /// Returns the ID that etcd assigns to member `ordinal` if it is one of the cluster's initial members.
     #[must_use]
     pub fn bootstrap_member_id(&self, ordinal: u32) -> u64 {
         self.member_id(ordinal, &self.uid)
@@ -314,16 +314,16 @@ impl ClusterIdentity {
         cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
-    /// Whether these IDs are those of member 0 and of a cluster that it bootstrapped alone. Tries peer URLs with and
-    /// without TLS, because IDs survive a change of peer URL.
+    /// Whether `member` and `cluster` are the IDs that etcd assigns when member 0 bootstraps a one-member cluster.
+    /// Tries peer URLs with and without TLS, because a member keeps its ID when its peer URL changes.
     #[must_use]
     pub fn is_single_member_bootstrap(&self, member: u64, cluster: u64) -> bool {
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
         cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
     }
 
-    /// Returns the initial cluster token for restoring `backup`. An in-place restore gets its own token, so that it
-    /// shares no ID or data directory with the cluster it `replaces` or with a restore of another backup.
+    /// Returns the initial cluster token for restoring `backup`. For an in-place restore, `replaces` is the old cluster
+    /// ID. The token then includes both, so that IDs and data directories differ from the old ones and for each backup.
     #[must_use]
     pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
         match replaces {

@@ -14,7 +14,7 @@ use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::Wr
 pub(in super::super) struct RevisionFingerprint(u32);
 
 impl RevisionFingerprint {
-    /// Ignores deletions, which etcd may not resend after compacting up to their revision.
+    /// Hashes the puts in `writes`. Skips deletions, because etcd may not resend them after compacting their revision.
     pub(in super::super) fn from_writes(writes: &[WriteEvent]) -> Self {
         let mut hash = Sha256::new();
         for WriteEvent { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {

@@ -37,7 +37,7 @@ pub(in super::super) fn read_entries(
 
 struct EntryReader {
     chunks: ChunkStream,
-    /// Decompressed bytes. The next line starts at index `at` and has no newline before index `seen`.
+    /// Decompressed bytes. The next line starts at index `at`, and `text[at..seen]` is known to contain no newline.
     text: Vec<u8>,
     at: usize,
     seen: usize,

@@ -23,7 +23,7 @@ pub(in super::super) struct LogFileBuilder {
     last: i64,
     /// The last timestamp in the file.
     dated: Timestamp,
-    /// The arrival time of the last revision, unless a timestamp has been written after it.
+    /// The time at which the last revision arrived. `None` once a timestamp follows that revision in the file.
     received: Option<Timestamp>,
 }
 
@@ -37,7 +37,7 @@ impl LogFileBuilder {
         Ok(file)
     }
 
-    /// Returns the last revision in the file, or the one before the file if it is empty.
+    /// Returns the last revision in the file. For an empty file, returns the revision that the file starts after.
     pub(in super::super) fn last_revision(&self) -> i64 {
         self.last
     }

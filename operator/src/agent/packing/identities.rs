@@ -10,7 +10,7 @@ use crate::{
     api::{SECRET_KEY_PREFIX, has_secret_key},
 };
 
-/// Larger files in a key directory are skipped.
+/// The maximum size of a file in a key directory. Larger files are skipped.
 const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -105,7 +105,7 @@ impl Identities {
         Ok(())
     }
 
-    /// Keys are ASCII, so dropping NUL bytes also handles PowerShell's UTF-16.
+    /// Adds the secret keys in `content`. Drops NUL bytes first, so that UTF-16 files from PowerShell work too.
     pub(super) fn add_keys_from_file(&mut self, file: &str, content: &[u8]) {
         self.are_named = true;
         let text = String::from_utf8_lossy(content).replace('\0', "").to_ascii_uppercase();

@@ -134,7 +134,7 @@ struct ProxyConnectError {
 pub(super) struct ProxyConnector {
     pub(super) proxies: ProxyRules,
     pub(super) tcp: HttpConnector,
-    /// For proxies that are themselves reached over TLS.
+    /// Opens the connection to a proxy whose own URL is `https`.
     pub(super) tls: HttpsConnector<HttpConnector>,
 }
 

@@ -182,7 +182,7 @@ fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
 
 type OpenResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
-/// Requests credentials up front, because a later failure would look like access denied by the store.
+/// Checks that the cloud provider issues credentials. If this failed later, the store would seem to deny access.
 async fn check_credentials<C>(
     credentials: &Arc<dyn CredentialProvider<Credential = C>>,
 ) -> Result<(), StoreError> {

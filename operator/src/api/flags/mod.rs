@@ -32,7 +32,7 @@ enum FlagType {
     Switch,
     Duration,
     DurationAbove0,
-    /// A boolean flag that is the named feature gate from etcd 3.6 on.
+    /// A boolean flag that etcd 3.6 and later replace with the feature gate of this name.
     Gate(&'static str),
 }
 use FlagType::{
@@ -40,14 +40,14 @@ use FlagType::{
     Switch, Text, Tls, TokenProvider,
 };
 
-/// Go's `int` and `uint32`.
+/// The types of the flags that etcd declares as Go's `int` and `uint32`.
 const INT: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
 const UINT32: FlagType = NumberUpTo(u32::MAX as u64);
 
-/// The sampling rate of tracing is per million spans.
+/// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
-/// Why the corruption check that kubeadm enables is rejected, as a flag and as a feature gate.
+/// The error message for the flag and the feature gate of etcd's initial corruption check, which kubeadm enables.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would keep healthy members from starting: remove it; spec.options.compactHashCheck detects corruption by majority";
 
 /// A flag's name in etcd 3.5.

@@ -23,7 +23,7 @@ use crate::{
     observe::{AgentPod, AgentState, BEFORE_UPGRADE_ANNOTATION, is_missing_etcdutl_error},
 };
 
-/// Time after an EtcdBackup's creation from which a failed attempt is no longer retried.
+/// Failed attempts are retried until the EtcdBackup is this old.
 const BACKUP_RETRY_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 /// Time after which a backup pod that has not started counts as stuck.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
@@ -145,7 +145,7 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
     }
 }
 
-/// Clears the reason why a pod could not start, once one runs. An earlier attempt's error stays until one succeeds.
+/// Clears the reason and message if they say why no pod could start. Keeps the error of a failed attempt.
 fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -162,8 +162,8 @@ fn current_status(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// Returns the step for a backup whose next pod cannot be created yet. After `BACKUP_RETRY_TIMEOUT`, the backup fails
-/// if it is scheduled or if the API server rejected the pod (`refused`).
+/// Returns the step for a backup whose next pod cannot be created yet. The backup waits, but fails after
+/// `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup or if the API server rejected the pod (`refused`).
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,

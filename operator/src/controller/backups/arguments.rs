@@ -39,7 +39,8 @@ fn retention_args(backup: &EtcdBackup, effective: &SpecForBackups<'_>) -> Vec<St
     rule.into_iter().flatten().collect()
 }
 
-/// Returns `--cluster-since`, so that the agent ignores backups of an earlier cluster with the same name.
+/// Returns `--cluster-since` with the cluster's creation time. The agent uses it to decide whether the EtcdBackup
+/// refers to a stored backup of an earlier cluster with the same name.
 fn cluster_since_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
@@ -52,8 +53,8 @@ fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     flag.into_iter().collect()
 }
 
-/// Returns `--recoveries`, which identifies the history within which revisions order backups, and the log retention in
-/// `--log-hours`.
+/// Returns `--recoveries` and, with continuous backup, the log retention in `--log-hours`. The agent records the number
+/// of quorum recoveries, because revisions from before and after a recovery cannot be compared.
 fn recovery_history_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args =

@@ -74,8 +74,8 @@ pub(super) struct BackupContext {
     pub(super) priority: priority::BackupPriority,
 }
 
-/// For each cluster (namespace and name): the backup whose pod was created last, and when. Covers the time until the
-/// cache shows that pod.
+/// Maps a cluster's namespace and name to the backup whose pod was created last, and to the time of that creation. This
+/// keeps a second backup from starting before the cache shows the pod.
 pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
 /// The maximum time that the pod cache is expected to take to show a new pod.
@@ -215,8 +215,8 @@ impl BackupContext {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads it from the API server, because the cache
-    /// drops the cluster ID of finished backups.
+    /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads the backup from the API server, because
+    /// the cache drops the cluster ID of finished backups.
     async fn is_superseded(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupError> {
         let cached = seen.backup;
         let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
@@ -227,8 +227,8 @@ impl BackupContext {
         Ok(live.is_some_and(|it| backup::is_superseded(&ObservedBackup { backup: &it, ..*seen })))
     }
 
-    /// Returns the current etcd cluster ID. If the cached ID differs from the one in the backup's status, it may
-    /// predate a restore, so the API server is queried.
+    /// Returns the current etcd cluster ID. Queries the API server if the cached `cluster` and an unfinished `backup`
+    /// have different IDs, because the cache may not show a recent restore.
     async fn cluster_id(
         &self,
         backup: &EtcdBackup,
@@ -285,8 +285,8 @@ impl BackupContext {
         slots.retain(|key, (name, _)| *key != of || *name != own);
     }
 
-    /// Whether the API server has a pod for `attempt` that the cache does not show yet. Treating it as lost would start
-    /// one attempt after another.
+    /// Whether the API server has a pod for `attempt`. The cache may not show a new pod yet, and treating such a pod as
+    /// lost would start one attempt after another.
     async fn has_live_pod(&self, backup: &EtcdBackup, attempt: u32) -> Result<bool, BackupError> {
         let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
@@ -447,8 +447,8 @@ impl BackupContext {
         }
     }
 
-    /// Cleans up after a finished backup. Runs before the final phase is written, so that it is repeated if the
-    /// operator crashes in between.
+    /// Cleans up after a finished backup. Runs before the final phase is written, so that an operator that crashes
+    /// between the two steps repeats the cleanup.
     async fn finalize_backup(
         &self,
         backup: Arc<EtcdBackup>,

@@ -72,7 +72,7 @@ pub(super) fn with_aws_workload_identity(
     Ok(builder.with_config(AmazonS3ConfigKey::StsEndpoint, url))
 }
 
-/// Only these domains may receive the bearer token, which grants all of the pod's permissions.
+/// The Azure Blob Storage domains. No other host may receive the bearer token, which grants all the pod's permissions.
 const AZURE_BLOB_DOMAINS: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
@@ -172,7 +172,7 @@ impl GoogleTokenProvider {
         Self { http, audience, token_file, retries, latest: Mutex::new(None) }
     }
 
-    /// Retries transient failures for as long as requests to the store are retried.
+    /// Exchanges the token, and retries transient failures with the same backoff and time limit as store requests.
     async fn exchange_with_retries(&self) -> Result<ExpiringToken, TokenExchangeError> {
         let RetryConfig { backoff, retry_timeout, .. } = &self.retries;
         let (start, mut delay) = (Instant::now(), backoff.init_backoff);
