@@ -134,7 +134,7 @@ struct ProxyConnectError {
 pub(super) struct ProxyConnector {
     pub(super) proxies: ProxyRules,
     pub(super) tcp: HttpConnector,
-    /// Opens the connection to a proxy whose own URL is `https`.
+    /// Connects to an HTTP proxy, over TLS if the URL of the proxy is `https`.
     pub(super) tls: HttpsConnector<HttpConnector>,
 }
 
