@@ -23,7 +23,7 @@ pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 /// A shell reports death by a signal as this base plus the signal number.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
-/// Signals within this period count as one, because `timeout` signals a process and then its process group.
+/// Signals within this period count as one, because the `timeout` command signals a process and then its process group.
 const DEBOUNCE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.
@@ -58,7 +58,7 @@ pub fn received() -> Option<StopSignal> {
     [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
 }
 
-/// Installs the signal handlers. Afterwards, [`received`] reports a signal instead of the process being killed.
+/// Installs the signal handlers. Afterwards, a first signal does not kill the process, and [`received`] reports it.
 ///
 /// # Errors
 ///

@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Returns a safety failure if `wrong` describes a problem.
+/// Fails with a safety verdict if `wrong` is `Some`. Its text says why `expectation` does not hold.
 pub(super) fn require_no_problem(expectation: &Expectation, wrong: Option<String>) -> StepResult {
     wrong.map_or(Ok(()), |what| {
         let reason = format!("`{expectation}` does not hold: {what}");

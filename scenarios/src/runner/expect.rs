@@ -93,8 +93,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation
-    /// in the running history counts only if it remains after the open requests have ended.
+    /// Fails if an invariant was violated. If the current client history shows a violation, waits for in-flight
+    /// requests to end and checks again, because a read may have seen a write that is not in the history yet.
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
@@ -151,7 +151,7 @@ impl ScenarioRun<'_> {
         self.wait_until_complete(expectation, within, lacks).await
     }
 
-    /// Polls `lacks` until it reports nothing missing, or fails after `within`.
+    /// Polls `lacks`, which describes what is still missing, until it returns `None`. Fails after `within`.
     pub(super) async fn wait_until_complete(
         &mut self,
         expectation: &Expectation,
@@ -182,8 +182,8 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits out a possible election after the last fault. While the members agree, the status must too, unless it
-    /// reflects a health check that began during the fault.
+    /// Waits until any election that the last fault caused is over. Meanwhile, fails if the members agree but the
+    /// cluster is not converged, unless they disagreed earlier or the status showed a stale health check.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
@@ -209,8 +209,8 @@ impl ScenarioRun<'_> {
         self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
-    /// Checks that the cluster stays settled with the same pods and members for `lasting`, and that the operator is
-    /// idle. If the cluster is still being created, the period starts when it first converges.
+    /// Checks that for `lasting` the cluster stays converged, keeps its pods and members, and leaves the operator idle.
+    /// If the cluster is still being created, the period starts when it first converges.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,

@@ -105,8 +105,8 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Retries `request` on Kubernetes errors until the world's retry timeout. Keeps healing expired faults, because one of
-    /// them may be the cause.
+    /// Retries `request` on Kubernetes errors until the world's retry timeout. Meanwhile, heals faults as they expire,
+    /// because a fault may be causing the errors.
     pub(super) async fn with_retries<T>(
         &mut self,
         request: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
@@ -285,8 +285,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether the fault can target this member. A fault that chooses its own target skips members on which it would have
-/// no effect.
+/// Whether `fault` can target `victim`. A fault that chooses its target when it is injected also skips members on which
+/// it would have no effect.
 fn can_hit(fault: &Fault, world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let definition = fault.definition();
     let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {

@@ -42,9 +42,9 @@ impl CompletedHistories {
     }
 }
 
-/// Returns how clients may remove keys. The point-in-time restore check treats a missing key as data loss, and restored
-/// leases may expire soon, so runs that may record a restore target use no leases. Runs that compare after further
-/// writes use no deletes either.
+/// Returns whether clients may delete keys and use leases. The point-in-time restore check treats a missing key as data
+/// loss, so deletes are off if the scenario expects `MomentReadable`. Leases are off in any run that may record a
+/// restore target, because restored leases may expire soon.
 fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {

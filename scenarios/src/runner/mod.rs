@@ -50,7 +50,7 @@ type StepResult = Result<(), RunFailure>;
 struct RunFailure {
     verdict: Verdict,
     reason: String,
-    /// The category of the operator's failure, or `None` if the world or the scenario is the cause.
+    /// The category of the check that the operator failed, or `None` if the world or the scenario caused the failure.
     category: Option<CheckCategory>,
     /// What was still missing, if an expectation timed out.
     unmet: Option<String>,
@@ -210,12 +210,12 @@ struct ScenarioRun<'a> {
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
     called: CallCounts,
-    /// The period that replaces one second in the scenario's traffic rates.
+    /// The period that the scenario's traffic rates refer to: one second, unless a soak run sets another.
     per: Duration,
     /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
     skips_unsupported: bool,
     ends_when_broken: bool,
-    /// Unused unless the scenario is unscripted.
+    /// The state of the oracles. Only unscripted scenarios use it.
     oracles: unscripted::OracleState,
 }
 

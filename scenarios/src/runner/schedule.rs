@@ -23,7 +23,7 @@ pub struct FaultSchedule {
 #[derive(Clone, Copy, Debug)]
 enum DueCondition {
     At(Duration),
-    /// The next occurrence of a fault that has fired before and repeats until cancelled.
+    /// A repeating fault that has fired before fires again at this time, unless it is cancelled.
     Again(Duration),
     When(TriggerSituation),
     /// The fault found no target, and is retried after every observation.
@@ -107,8 +107,8 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// Extends the same fault if it is already active on this target, and returns whether it was. Otherwise the first
-    /// to expire would heal both.
+    /// Extends the active fault of the same kind and strength on `victim`, and returns whether there was one. If the
+    /// two were tracked separately, the first to expire would heal both.
     pub fn extend_if_active(
         &mut self,
         fault: &Fault,
@@ -215,8 +215,8 @@ impl FaultSchedule {
     }
 }
 
-/// Identifies a fault's target: the node for node faults, otherwise the pod. The ends of a link are sorted, so its
-/// direction is ignored.
+/// Returns a key for a fault's target: the node name for a node fault, otherwise the pod UID. For a link fault, the key
+/// holds both ends in sorted order, so both directions have the same key.
 fn target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own =

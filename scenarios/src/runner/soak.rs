@@ -17,7 +17,7 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Minimum time for which the world is out of idle mode before the next episode.
+/// The world leaves idle mode at least this long before the next episode.
 const WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
 
 /// Maximum idle time that one client history covers.

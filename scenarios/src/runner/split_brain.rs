@@ -12,8 +12,8 @@ use chaos::Observation;
 pub(super) struct SplitBrainDetector {
     /// UID of the EtcdCluster.
     of: Option<String>,
-    /// Applied index of each member whose last member list included others, by pod UID. A quorum recovery can also
-    /// lower the index, but uses a new pod.
+    /// The applied index, by pod UID, of each member that last listed other members. Keying by pod UID avoids false
+    /// alarms after a quorum recovery, which also lowers the index but uses a new pod.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of members that bootstrapped an empty cluster and have listed no other member since.
     found: BTreeSet<u64>,

@@ -55,7 +55,7 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 }
 
 impl ScenarioRun<'_> {
-    /// Returns the unhealthy conditions and recent warnings as of the first violation, or else the last observation.
+    /// Returns the unhealthy conditions and recent warnings at the first violation or, without one, the latest.
     pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(summary) = &self.status_at_violation {
             return summary.clone();

@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks an expectation and marks the preceding faults as tested. `NoViolation` does not mark them, because it
-    /// does not wait.
+    /// Checks `expectation` and marks the faults injected before it as tested. `NoViolation` leaves them untested,
+    /// because it does not wait for their effects.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
@@ -48,7 +48,7 @@ impl ScenarioRun<'_> {
         self.record_untested(young, UntestedReason::LastedNoTime);
     }
 
-    /// Records a fault that found no target. Soak runs skip this to keep memory bounded.
+    /// Records a fault that found no target. Does nothing in a soak run, to keep memory bounded.
     pub(super) fn record_missed_fault(&mut self, fault: &Fault) {
         if !self.skips_unsupported {
             self.record_untested(vec![fault.to_string()], UntestedReason::HitNobody);

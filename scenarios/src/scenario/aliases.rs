@@ -2,7 +2,7 @@
 
 use chaos::faults::all_definitions;
 
-/// Pairs of a canonical pattern and its alias, except for faults. Both have the same slots in the same order.
+/// Each canonical pattern (except those of faults) with its alias. An alias has the same slots in the same order.
 static ALIASES: &[(&str, &str)] = &[
     // Heading
     ("inject the bug <name>", "an operator with the bug <name>"),
@@ -105,7 +105,8 @@ pub(crate) fn older_wording(sentence: &str) -> Option<String> {
     matches.max().map(|(_, text)| text)
 }
 
-/// Fills the slots of `alias` with the values that `sentence` has in the slots of `form`.
+/// Rewrites `sentence` from the pattern `form` to the pattern `alias`, keeping its slot values. Returns `None` if it
+/// does not match `form`.
 fn reword(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
     let literals = |pattern: &'static str| pattern.split(['<', '>']).step_by(2);
     let mut pairs = literals(form).zip(literals(alias));

@@ -4,7 +4,7 @@ use chaos::faults::Fault;
 
 use super::slot::Value;
 
-/// Returns `kind` with its slots filled from `values`, or `None` if a value fits no slot.
+/// Returns the fault `kind` with `values` as its arguments, or `None` if a value has a type that faults do not take.
 pub(super) fn fill_slots(kind: Fault, values: &[Value]) -> Option<Fault> {
     let mut fault = kind;
     let slots = kind.definition().words.split(' ').filter(|word| word.starts_with('<'));

@@ -65,7 +65,7 @@ fn match_first_sentence(
     Err(best)
 }
 
-/// Returns the mismatch that matched more words. On a tie, merges their expected values.
+/// Returns the mismatch that is further into the line. If both are at the same word, merges what they expect.
 fn furthest_mismatch(mut best: Mismatch, other: Mismatch) -> Mismatch {
     match other.at.cmp(&best.at) {
         std::cmp::Ordering::Less => best,
@@ -127,8 +127,8 @@ fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Val
     Ok(values)
 }
 
-/// Builds the mismatch for a slot that the words at `at` do not fill. For a two-word member target such as `the
-/// leader`, the error may be at the second word.
+/// Builds the error for words at index `at` that are not a valid value for `slot`. If they start like a two-word member
+/// target, such as `the leader`, the error points to the second word.
 fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
     let second = match first.as_deref() {

@@ -78,7 +78,7 @@ impl Scenario {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
 
-    /// Whether the scenario fills more than half of a 1 GiB quota.
+    /// Whether the scenario's `FILL_DATABASE` actions write more than 512 MiB in total, which is half of a 1 GiB quota.
     pub(crate) fn writes_much(&self) -> bool {
         let mebibytes = self.instructions().map(|it| match it {
             Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
@@ -155,7 +155,7 @@ pub enum Expectation {
     MomentReadable,
     /// Another drill (restore test) passes.
     Drilled { within: Span },
-    /// The EtcdUser can access only its own keys or, if not `admitted`, none at all.
+    /// If `admitted`, the EtcdUser can access its own keys and no others. Otherwise it can access no keys.
     Tenant { admitted: bool, within: Span },
     /// Everything written before the last backup was requested is readable.
     BackupReadable,

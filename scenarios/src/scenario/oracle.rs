@@ -7,13 +7,14 @@ use crate::inputs::Yaml;
 /// An expectation that an unscripted scenario checks after all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oracle {
-    /// All members agree and a new client can write, unless no copy of the data is left or a condition rejects the restore.
+    /// All members agree and a new client can write. Also met if no copy of the data is left, or if a status condition
+    /// says that the restore was rejected.
     Recovers,
-    /// The cluster is Ready with its current spec, or a condition rejects the spec.
+    /// The cluster is Ready with its current spec, or a status condition says that the spec was rejected.
     Converges,
     /// A new EtcdBackup completes, if the spec names a store that exists.
     BackupSucceeds,
-    /// This patch of the spec changes an object of the cluster, or a condition rejects it.
+    /// Applying this spec patch changes one of the cluster's objects, or a status condition rejects the patch.
     EditHasEffect(Yaml),
     /// The cluster has the same objects as a second one that is created with its current spec.
     SameAsNew,

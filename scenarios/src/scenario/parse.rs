@@ -129,7 +129,7 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    /// Enters the section that an invalid `step` or `finally` line starts, to avoid follow-up errors.
+    /// Switches section even though the `step` or `finally` line is invalid, so that later lines cause no extra errors.
     fn enter_section_after_error(&mut self, line: &Line<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();
@@ -248,8 +248,8 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    /// Reports missing sections and empty steps. Skipped if other lines have errors, because the missing part may be
-    /// among them.
+    /// Reports missing sections and empty steps. Does nothing if there are already errors, because a line that failed
+    /// to parse may be the missing part.
     fn check_required_sections(&mut self, text: &str) {
         if !self.diagnostics.is_empty() {
             return;

@@ -158,7 +158,7 @@ fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
     }
 }
 
-/// The words after a role that let a fault hit another member if none has the role.
+/// A suffix for a role such as `leader`. It lets the fault hit any member if no member has that role.
 const FALLBACK_WORDS: [&str; 3] = ["or", "any", "member"];
 
 fn has_fallback(words: &[Word]) -> bool {

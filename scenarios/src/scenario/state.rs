@@ -1,7 +1,7 @@
 //! Tracks the expected cluster state while a scenario is parsed or generated, and rejects instructions that are invalid
-//! in that state.
+//! in that state. Each user action's definition holds the rules for that action.
 //!
-//! The rules for a user action are in its definition. Invariants: a rejected sequence could never pass in any world.
+//! Invariants: a sequence of instructions is rejected only if it could not pass in any world.
 
 use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, VolumeRetention};
 
@@ -41,10 +41,10 @@ pub struct ScenarioState {
     pub beside: Option<u32>,
     /// Number of external members, once the user has started any.
     pub elsewhere: Option<u32>,
-    /// The cluster joined external members, and their removal is not approved yet.
+    /// Whether the cluster has joined external members whose removal the user has not approved yet.
     pub guest: bool,
     pub paused: bool,
-    /// An approval was saved for later use.
+    /// Whether an earlier action saved an approval, which a later action may reuse.
     pub noted: bool,
     /// A backup was requested.
     pub backed_up: bool,
@@ -58,7 +58,7 @@ pub struct ScenarioState {
     pub own: Vec<UserObject>,
     /// Whether the EtcdUser exists; `None` if it was never created.
     pub tenant: Option<bool>,
-    /// The number of pods is limited to the number of members.
+    /// Whether a pod quota limits the number of pods to the number of members.
     pub fits: bool,
     /// All PVCs are being deleted; only running pods keep their volumes alive.
     pub claims_go: bool,

@@ -62,7 +62,7 @@ pub(super) fn syntax_diagnostic(
     diagnostic
 }
 
-/// Rewrites the diagnostic for an unknown first word, listing only the likely patterns instead of all of them.
+/// Rewrites `diagnostic` for a line that starts with the unknown `word`, so that it lists only the likely patterns.
 fn explain_unknown_keyword(
     diagnostic: &mut Diagnostic,
     word: &str,

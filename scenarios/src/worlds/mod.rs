@@ -60,7 +60,7 @@ pub enum PreparedWorld {
     },
 }
 
-/// The outcome of preparing a world: either this process runs the scenarios, or a child process already has.
+/// Whether this process is to run the scenarios, or a child process has already run them.
 #[derive(Debug)]
 pub enum PrepareOutcome {
     /// This process runs the scenarios in the prepared world.

@@ -18,7 +18,7 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{failed_to, planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult};
 use crate::report::run::RunRequest;
 
-/// The Lease is outside the scenario's namespace, where it would count as left behind.
+/// The namespace of the Lease. In the scenario's own namespace, the Lease would count as a leftover object.
 const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 

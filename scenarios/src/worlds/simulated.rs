@@ -46,7 +46,7 @@ use crate::{
 /// The delay between attempts to bind the API server's port after its process was killed.
 const BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// The result of installing an operator's CRDs and starting it behind a call interceptor.
+/// The operator under test, or the error from installing its CRDs or starting it.
 pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
 /// Starts the operator and the simulated user, then runs the scenario. The caller sets `trace_hash`, which is only
@@ -96,7 +96,7 @@ struct SimulatedWorld {
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// Counts the user's calls, to keep them out of the operator's count. Never read.
+    /// Counts the user's calls, so that they do not count as the operator's. Nothing reads this count.
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,

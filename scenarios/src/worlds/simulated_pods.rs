@@ -60,7 +60,7 @@ impl PodBackend {
         }
     }
 
-    /// Drops or delays packets between the target member and both the other pods and `hosts`.
+    /// Drops or delays the packets that the target of fault `it` exchanges with the other pods and with `hosts`.
     pub(super) fn inject_network_fault(
         &self,
         it: &ActiveFault,

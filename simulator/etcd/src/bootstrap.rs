@@ -51,8 +51,8 @@ pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
     }
 }
 
-/// Creates the data directory for a member that joins an existing cluster. Its log is empty, and it can receive one
-/// from `peers`.
+/// Creates the data directory for a member that joins an existing cluster. The log is empty, and the URLs of `peers`
+/// are stored so that they can replicate to this member.
 pub(super) fn join(own: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
     let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(DataDirIdentity { member: own, cluster });

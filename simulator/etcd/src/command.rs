@@ -47,8 +47,8 @@ pub(super) enum Op {
     /// Sets the cluster version, as decided by the leader.
     #[prost(string, tag = "11")]
     ClusterVersion(String),
-    /// Simulator only: pads the database to this many bytes, as if they had been written. 0 deletes and compacts the
-    /// padding.
+    /// Pads the database to this many bytes, as if clients had written them. A value of 0 deletes and compacts the
+    /// padding. Real etcd has no such operation.
     #[prost(int64, tag = "12")]
     Grow(i64),
     /// Enables a downgrade to this version, or cancels the downgrade if empty.

@@ -25,7 +25,7 @@ pub(super) struct Consensus {
     written_commit: u64,
 }
 
-/// A log write that is waiting for its disk sync, with the output to release afterwards.
+/// A log write that is waiting for its disk sync, with the Raft output that is held back until the sync completes.
 struct PendingSync {
     ready: u64,
     must_sync: bool,
@@ -89,7 +89,7 @@ impl Consensus {
         consensus
     }
 
-    /// Records that this process created the log, so that its commit index counts as written by this process.
+    /// Makes [`Self::written_commit_index`] return the current commit index. Call it if this process created the log.
     pub(super) fn mark_log_created(&mut self) {
         self.written_commit = self.commit_index();
     }
@@ -121,7 +121,7 @@ impl Consensus {
         self.node.raft.election_elapsed = 0;
     }
 
-    /// Advances Raft's clock by `ticks`. The caller must keep this below the election timeout.
+    /// Advances Raft's clock by `ticks`, which must be less than the election timeout.
     pub(super) fn skip_ticks(&mut self, ticks: usize) {
         for _ in 0..ticks {
             self.tick();
@@ -251,7 +251,7 @@ impl Consensus {
         syncing.then
     }
 
-    /// Stores `snapshot` in memory and on disk, and truncates the log before it except for `catch_up` entries.
+    /// Stores `snapshot` in memory and on disk, and discards the entries that it covers except the last `catch_up`.
     pub(super) fn compact(&mut self, snapshot: &Snapshot, catch_up: u64) {
         self.node.mut_store().compact(snapshot.clone(), catch_up);
         self.dir.update(|dir| dir.log.compact(snapshot.clone(), catch_up));

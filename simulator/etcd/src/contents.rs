@@ -15,7 +15,7 @@ pub struct DataDirSummary {
     pub cluster: u64,
     /// The last entry that the member knows to be committed.
     pub committed: LogEntryId,
-    /// Whether the volume was rolled back and the log has not yet caught up.
+    /// Whether the volume was rolled back, and its log has not yet regained the commit index that it had before.
     pub is_rolled_back: bool,
 }
 
@@ -29,8 +29,8 @@ pub struct LogEntryId {
 }
 
 impl DataDirSummary {
-    /// Whether a leader has committed an entry. Before that, the data dir has only its initial members or a restored
-    /// snapshot.
+    /// Whether a leader has committed an entry to this log. Until then, the data directory holds only the initial
+    /// member list or a restored snapshot.
     #[must_use]
     pub fn has_had_leader(&self) -> bool {
         self.committed.term > 1

@@ -47,8 +47,8 @@ fn row(key: &str, value: impl Into<Vec<u8>>) -> Row {
     Row { key: key.to_owned().into(), value: value.into() }
 }
 
-/// Encodes `state` as a database file, without the trailing checksum. `format` is the storage version, for releases
-/// that record one.
+/// Encodes `state` as a database file, without the trailing checksum. `format` is the storage version, or `None` if the
+/// etcd release does not record one.
 pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) -> Vec<u8> {
     let mut writer = DatabaseWriter::new(DEFAULT_PAGE_SIZE);
     let mut pages = Vec::new();

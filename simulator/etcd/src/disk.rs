@@ -188,8 +188,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// Returns the disk without silent database corruption, as it appears before a hash check. Copies the disk if it
-    /// has such corruption.
+    /// Returns the disk as it appears before a hash check, with silent database corruption removed. The result is an
+    /// independent copy if there was such corruption, and otherwise shares this disk's contents.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {
@@ -221,8 +221,8 @@ pub(super) struct Dir {
 }
 
 impl Dir {
-    /// Resolves an absolute path to a data directory on the closest mount above it, or on a new private disk if there
-    /// is no such mount.
+    /// Returns the data directory at the absolute `path`, on the disk in `disks` whose mount path is its longest
+    /// prefix. Uses a new private disk if no mount contains `path`.
     pub(super) fn locate(disks: &BTreeMap<String, Disk>, path: &str) -> Self {
         let inside = |mount: &str| {
             let rest = path.strip_prefix(mount.trim_end_matches('/'))?;

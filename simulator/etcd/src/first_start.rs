@@ -26,7 +26,7 @@ use crate::{
 /// The peer URLs in `--initial-cluster`, by member name.
 type InitialCluster = BTreeMap<String, Vec<Url>>;
 
-/// The per-peer timeout when a bootstrapping member checks whether it was already bootstrapped.
+/// How long a member of a new cluster waits for each peer to say whether this member has started before.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -137,7 +137,7 @@ async fn match_members(
     Ok(ids)
 }
 
-/// Asks each other member in turn for the cluster version, and checks that this member is compatible.
+/// Asks each other member for the cluster version. Fails if none reports one, or if it is newer than `version`.
 async fn check_versions(
     process: &Process,
     config: &Config,

@@ -2,8 +2,8 @@
 
 use sha1::{Digest, Sha1};
 
-/// Computes a member ID. `added_at` is the Unix time in seconds of a `member add`, which uses no token, or `None` for
-/// an initial member.
+/// Computes a member ID. For an initial member, `token` is the cluster token and `added_at` is `None`. For a
+/// `member add`, `token` is empty and `added_at` is the Unix time in seconds.
 #[must_use]
 pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();

@@ -165,7 +165,7 @@ impl Membership {
         started + 1 >= quorum(voters + 1)
     }
 
-    /// Returns the number of voters and how many of them have ever started, excluding `without`.
+    /// Returns the number of voters, and how many of them have ever started. Neither counts the member `without`.
     fn count_voters(&self, without: Option<u64>) -> (usize, usize) {
         let counted = || self.voters().filter(|member| Some(member.id) != without);
         (counted().count(), counted().filter(|member| !member.name.is_empty()).count())

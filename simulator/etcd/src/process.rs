@@ -101,8 +101,8 @@ impl Running {
         Some(self.server()?.with_member(StatusSnapshot::from_member))
     }
 
-    /// Returns the HTTP status that a GET on the metrics port would get now, without sending one. Returns `None` for
-    /// other ports, or if only a real request can determine it.
+    /// Returns the HTTP status that a GET of `path` would get now, without sending a request. Returns `None` if `port`
+    /// is not a metrics port, or if the response might have to wait, for example for a linearizable read.
     #[must_use]
     pub fn status_at_once(&self, port: u16, path: &str) -> Option<u16> {
         let server = self.server()?;

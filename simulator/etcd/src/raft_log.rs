@@ -60,7 +60,7 @@ impl RaftLog {
         self.snapshot = snapshot;
     }
 
-    /// Stores a local snapshot and discards all but the last `catch_up` entries before it. The first entry is always
+    /// Stores a local snapshot and discards the entries that it covers, except the last `catch_up`. Entry 1 is always
     /// discarded, as in `compactRaftLog` in etcd's `server.go`.
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
         let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;

@@ -117,8 +117,8 @@ pub struct Quirks {
     /// Whether the `--max-learners` flag exists. Older releases allow one learner.
     pub max_learners_flag: bool,
     pub livez_and_readyz: bool,
-    /// Whether a learner fails the `non_learner` check of `/readyz`. In older releases it is ready and gets client
-    /// traffic.
+    /// Whether a learner fails the `non_learner` check of `/readyz`. In older releases a learner reports ready, and so
+    /// gets client traffic.
     pub learners_are_unready: bool,
     pub health_has_reason: bool,
     /// Whether a joining member's version request to a peer times out (after 7 s). Older releases wait until the
@@ -128,19 +128,19 @@ pub struct Quirks {
     pub names_the_bootstrap: bool,
     /// Whether Maintenance responses include the storage version, the quota and the hash revision.
     pub tells_storage: bool,
-    /// Whether, with auth enabled, reading members, status, alarms and leases requires authentication, and compaction
-    /// requires root.
+    /// Whether enabling auth also protects these calls: reading members, status, alarms and leases then requires
+    /// authentication, and compaction requires root.
     pub asks_who_looks: bool,
     /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,
     /// Whether `--max-request-bytes` also applies to a member publishing its own name and URLs. If the limit is too
     /// low, the member never serves clients (`publishV3` in `server.go`).
     pub limits_own_requests: bool,
-    /// Whether the default auto-compaction mode is missing when a configuration file is used. A retention given as a
-    /// duration is then rejected, and a bare number disables compaction (etcd issue 14894).
+    /// Whether the auto-compaction mode has no default when etcd reads a configuration file. Without a mode, etcd
+    /// rejects a retention given as a duration, and a bare number disables compaction (etcd issue 14894).
     pub files_have_no_compaction_mode: bool,
-    /// Whether data from a newer minor release is rejected based on its storage version, instead of the cluster version
-    /// in the log.
+    /// Whether etcd detects data from a newer minor release by the database's storage version. Older releases use the
+    /// cluster version in the log.
     pub knows_the_version_of_its_storage: bool,
     /// Whether a member drops ReadIndex responses from a leader that is not in its member list (`IsResponseMsg` in
     /// raft's `util.go`).

@@ -22,7 +22,8 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time a dead end must persist before it is accepted. The operator offers a recovery one minute after quorum loss.
+/// How long an expectation must report `DeadEnd` before the run accepts that outcome. The operator offers a recovery
+/// only one minute after quorum loss.
 const DEAD_END_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Reasons of the `Degraded` condition that indicate a lost quorum.
@@ -166,8 +167,8 @@ impl ScenarioRun<'_> {
 
     /// Returns why the simulated user cannot recover from the members' volumes, or `None` if recovery is possible.
     ///
-    /// Simulated volumes have no database file to restore. If only learners have data, the run ends once the advice
-    /// names a PVC and data directory that really hold a copy.
+    /// Recovery is impossible if no volume has data. It is also impossible if only learners have data and the status
+    /// advises restoring a database file that one of them really holds, because simulated volumes have no such file.
     fn why_unrecoverable(
         &self,
         observed: &Observation,

@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
         self.observe().await
     }
 
-    /// Runs `act`, and skips `line` if Kubernetes or etcd rejects it. Returns whether it succeeded.
+    /// Runs `act` and returns whether it succeeded. If Kubernetes or etcd returns an error, records `line` as skipped.
     async fn attempt_or_skip(
         &mut self,
         line: &impl ToString,

@@ -64,7 +64,7 @@ impl ScenarioRun<'_> {
         self.oracles.requests.add(request);
     }
 
-    /// Opens a request that may lose writes if the user has just recreated a deleted cluster.
+    /// If the user has just recreated a deleted cluster, tells the oracles that this request may lose writes.
     pub(super) async fn track_recreated_cluster(&mut self) -> StepResult {
         if self.deleted.is_none() {
             return Ok(());
@@ -116,7 +116,8 @@ impl ScenarioRun<'_> {
         voters.map(|it| MinRevision { revision: it.revision, because }).max()
     }
 
-    /// The revision that a `restore` annotation names, directly or through an EtcdBackup.
+    /// Returns the minimum revision that a restore must preserve. `value` is the `restore` annotation, which names a
+    /// revision or an EtcdBackup.
     async fn restore_revision(&mut self, value: &str) -> Result<Option<MinRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
@@ -131,14 +132,15 @@ impl ScenarioRun<'_> {
         Ok(self.requested_min_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// Returns the requested revision as the minimum to preserve, or `None` after a quorum recovery, which makes
-    /// revisions ambiguous.
+    /// Returns `revision` as the minimum that a restore must preserve. Returns `None` if the cluster has had a quorum
+    /// recovery, which makes revisions ambiguous.
     fn requested_min_revision(&self, revision: Option<i64>) -> Option<MinRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinRevision { revision, because: "the user asked for revision" })
     }
 
-    /// Returns the last acknowledged revision, if `uid` is the cluster that served last and its volumes are undamaged.
+    /// Returns the revision that the volumes of cluster `uid` must hold: that of the last acknowledged write. Returns
+    /// `None` if another cluster served last or the volumes are damaged.
     fn volume_revision(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;

@@ -17,7 +17,7 @@ use crate::oracles::{
 /// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
 const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
 
-/// The documented period in which a blocked restore may still start.
+/// How long the operator may still start a restore after it reports `RestorePending`, as documented.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
@@ -34,13 +34,13 @@ pub(in crate::runner) struct OracleState {
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
-    /// Whether the backup store held the last restore's target, so that the restore must succeed.
+    /// Whether the last requested restore must succeed, because the backup store held its target.
     pub(super) is_restore_possible: bool,
-    /// When the currently blocked restore starts to count as rejected.
+    /// The time from which a restore that is still `RestorePending` counts as rejected.
     restore_deadline: Option<Duration>,
     /// The newest etcd minor version that any member has run. Older versions cannot read its backups.
     pub(super) newest_release: Option<(u16, u16)>,
-    /// The cluster has reached an end state that is correct, but in which the remaining expectations do not apply.
+    /// Whether to skip the remaining expectations, because the cluster is in a dead end that the run has accepted.
     pub(super) is_finished: bool,
     /// The API server rejected the last attempt to create the cluster, after a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
@@ -62,8 +62,8 @@ impl OracleState {
         self.last_write_time().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
     }
 
-    /// Whether the requested restore must no longer start. A blocked restore may still start within a grace period,
-    /// unless its target was in the future.
+    /// Whether the requested restore counts as rejected, and so must not start. `RestoreRejected` counts immediately.
+    /// `RestorePending` counts after a grace period, or immediately if the restore target is in the future.
     fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
         let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
@@ -123,8 +123,8 @@ impl OracleState {
     }
 }
 
-/// Reads the cluster's identity from the status of `object`. `before` is the previous identity, used to timestamp a
-/// change.
+/// Reads the cluster's UID, cluster ID and recovery count from `object`. If the UID is the same as in `before` but
+/// another value has changed, records `now` as the time of the change.
 fn lineage_from_status(
     object: &Value,
     before: &DataLineage,

@@ -75,7 +75,7 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     ..DEFAULT_ACTION
 };
 
-/// Defaults for actions that change the CA. Members restart when the CA changes, and again as it becomes trusted.
+/// Defaults for actions that change the CA. Members restart on the change, and again as the new CA becomes trusted.
 pub(super) const DEFAULT_CA_ACTION: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;

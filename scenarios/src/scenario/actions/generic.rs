@@ -56,7 +56,7 @@ fn check_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), Str
     Ok(())
 }
 
-/// Tracks the size in `spec`, against which `expect N members` is validated.
+/// Copies the size from `spec` into `state`, so that later `expect N members` lines are validated against it.
 fn track_size(state: &mut ScenarioState, spec: &Value) {
     let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(size) = size.filter(|it| *it <= MAX_CLUSTER_SIZE) {

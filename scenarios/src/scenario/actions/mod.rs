@@ -97,7 +97,7 @@ pub struct UserAction {
 }
 
 impl ActionDefinition {
-    /// Returns an instruction that performs this action without arguments.
+    /// Returns an instruction that performs this action, which must take no arguments.
     #[must_use]
     pub fn once(&'static self) -> Instruction {
         self.with([])
@@ -115,7 +115,7 @@ impl ActionDefinition {
 }
 
 impl UserAction {
-    /// Whether this action is an instance of the definition `row`.
+    /// Whether `row` is the definition of this action.
     #[must_use]
     pub fn is_kind(&self, row: &ActionDefinition) -> bool {
         self.row.words == row.words

@@ -79,7 +79,7 @@ pub(super) enum StatementBuilder {
     Expectation(fn(&[Value]) -> Option<Expectation>),
     /// Builds a fault by filling this template with the slot values.
     Fault(Fault),
-    /// Injects the fault that ends the sentence as soon as this situation is observed.
+    /// Builds `when <situation> : <fault>`, which injects the fault as soon as this situation is observed.
     When(chaos::targeting::TriggerSituation),
 }
 
@@ -124,7 +124,7 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
     StatementBuilder::Always(Statement::Finally),
 );
 
-/// Each alias with the pattern of its canonical sentence.
+/// Pairs of a canonical pattern and the sentence for its alias.
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
     let sentences = aliases().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;

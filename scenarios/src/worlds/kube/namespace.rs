@@ -77,8 +77,8 @@ impl RunNamespace {
         Err(WorldSetupError(format!("failed to run in namespace {}: {why}", self.name)))
     }
 
-    /// Deletes what the run created and waits until it is gone. `pvc_owners` names the objects besides `cluster`
-    /// whose PVCs are deleted.
+    /// Deletes what the run created and waits until it is gone. This includes the PVCs of `cluster` and of the objects
+    /// named in `pvc_owners`.
     ///
     /// # Errors
     ///

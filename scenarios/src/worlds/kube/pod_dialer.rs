@@ -182,7 +182,7 @@ impl PodDialer {
         self.forwarder.local_address(name, uid, to.port()).await
     }
 
-    /// Returns the ready endpoints of a Service, rotated by one on each call.
+    /// Returns the ready endpoints of `service`. Each call starts the list at the next endpoint (round robin).
     fn service_endpoints(&self, service: &str) -> Vec<SocketAddr> {
         let slices = self.slices.state();
         let own = slices
@@ -213,8 +213,8 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Detects whether a pod IP is directly reachable: either the connection is refused, or etcd responds. An accepted
-/// connection is not enough, because in some networks a gateway accepts all of them.
+/// Chooses direct access if `pod` refuses the connection or etcd responds on it, and port forwarding otherwise. An
+/// accepted connection alone proves nothing, because in some networks a gateway accepts every connection.
 async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
         Ok(Ok(_)) if is_etcd_responding(pod).await || has_metrics(pod).await => {
@@ -225,7 +225,7 @@ async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     }
 }
 
-/// Whether the pod serves `/metrics`. This identifies members with client TLS, whose metrics port is plain HTTP.
+/// Whether `pod` serves `/metrics`. That port is plain HTTP, so this also detects members that require client TLS.
 async fn has_metrics(pod: SocketAddr) -> bool {
     let page = TcpDial.page(&pod.ip().to_string(), METRICS_PORT, "/metrics");
     page.await.is_ok()

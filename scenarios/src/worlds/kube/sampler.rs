@@ -1,7 +1,7 @@
 //! Polls the EtcdCluster and its pods five times a second in a background task, and checks each sample against
 //! [`ReadyCountIsAccurate`].
 //!
-//! Invariant: time in which the status could not be read does not count as time in which it was wrong.
+//! Invariant: the status never counts as wrong during a period in which it could not be read.
 
 use std::{sync::Arc, time::Duration};
 

@@ -41,7 +41,7 @@ use super::{
 /// How long requests to the API server may keep failing before an observation fails.
 const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A real Kubernetes cluster, with this machine as the user's.
+/// A real Kubernetes cluster. The simulated user runs on this machine.
 pub(crate) struct KubeWorld {
     pub(crate) kube: kube::Client,
     pub(crate) namespace: String,
@@ -60,7 +60,7 @@ pub(crate) struct KubeWorld {
 }
 
 impl KubeWorld {
-    /// Runs the `begin` command, after registering `end` as its undo step.
+    /// Registers `end` as the command that undoes the fault `it`, then runs `begin`.
     async fn run_with_undo(
         &self,
         it: &ActiveFault,
@@ -108,8 +108,8 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the addresses that a partitioned member cannot reach: the other pods in the namespace, the operator and
-    /// this machine.
+    /// Returns the IPs to cut off from the member at `own` in a partition: those of the other pods in the namespace,
+    /// the operator and this machine.
     fn partition_peers(&self, own: IpAddr) -> Vec<IpAddr> {
         let addresses = self.dialer.pod_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();

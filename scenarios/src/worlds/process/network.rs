@@ -180,8 +180,8 @@ fn with_netlink<T: Send>(
     })
 }
 
-/// Runs `work` on a temporary thread, because namespaces are per thread. This also lets callers be inside an async
-/// runtime. A call takes about a millisecond.
+/// Runs `work` on a temporary thread, so that it can switch namespaces without affecting the caller's thread. This also
+/// works if the caller is inside an async runtime. A call takes about a millisecond.
 fn run_on_new_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let worker = thread::Builder::new().name("network".into()).spawn_scoped(scope, work)?;

@@ -1,7 +1,7 @@
 //! Runs any operator executable as a host in the simulated network, and keeps its recent output.
 //!
-//! The process is restarted shortly after each exit unless it is held down. An exit that the harness did not cause is
-//! reported once. Dropping the handle kills the process.
+//! The process is restarted shortly after each exit, unless the harness is keeping it stopped. An exit that the harness
+//! did not cause is reported once. Dropping the handle kills the process.
 
 use std::{
     collections::{BTreeMap, VecDeque},

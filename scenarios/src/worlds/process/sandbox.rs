@@ -25,8 +25,8 @@ use super::{address::CLUSTER_DNS, dns::DnsServer, network, permission::SandboxEr
 /// Environment variable that passes the supervisor's PID to the sandboxed process.
 pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 
-/// Mount point of the run's private tmpfs. It must already exist, because a newly created directory would be left
-/// behind after a kill. `/sys/bus` exists on every Linux system, and no run reads or writes it.
+/// Mount point of the run's private tmpfs. It is an existing directory, because a killed run could not remove one that
+/// it had created. `/sys/bus` exists on every Linux system, and no run reads or writes it.
 const TMPFS_MOUNT_POINT: &str = "/sys/bus";
 
 /// Proof that this process runs in its own namespaces. Only [`enter_sandbox`](super::enter_sandbox) creates one.
@@ -97,8 +97,8 @@ fn remount(target: &str, flags: MsFlags) -> io::Result<()> {
     Ok(mount(None::<&str>, target, None::<&str>, flags, None::<&str>)?)
 }
 
-/// Makes libc resolve names only through the cluster DNS. Also replaces `nsswitch.conf`, because a resolver daemon on
-/// the host would bypass it.
+/// Makes libc resolve names only through the cluster DNS, by mounting over `resolv.conf` and `nsswitch.conf`. The
+/// host's `nsswitch.conf` could send queries to a resolver daemon on the host instead.
 fn use_cluster_dns(disk: &Path) -> io::Result<()> {
     let settings = [
         ("/etc/resolv.conf", resolv_conf(&["svc.cluster.local", "cluster.local"])),

@@ -127,8 +127,8 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Forwards `signal` and starts the grace period. Kills the process if it has no handler, because PID 1 ignores
-/// unhandled signals.
+/// Forwards `signal` to the process `command` and starts the grace period. Sends `SIGKILL` instead if the process has
+/// no handler for `signal`, because PID 1 ignores unhandled signals.
 fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
     if !has_signal_handler(command, signal) {
         return kill(command, Signal::SIGKILL);
@@ -159,8 +159,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
         .spawn()
 }
 
-/// Converts `status` to a shell-style exit code: 128 + signal if killed. Reports the forwarded signal even if `SIGKILL`
-/// was needed.
+/// Converts `status` to a shell-style exit code. For a killed process, that is 128 plus the `forwarded` signal if there
+/// is one (even if `SIGKILL` ended the process), otherwise 128 plus the signal that killed it.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

@@ -20,7 +20,7 @@ use ranges::covers;
 /// The name of the user and the role that have all permissions.
 const ROOT: &str = "root";
 
-/// Permission types, as in `authpb`. Higher values grant both read and write.
+/// The read permission type of `authpb`. Values above the write type grant both read and write.
 const PERMISSION_READ: i32 = 0;
 const PERMISSION_WRITE: i32 = 1;
 

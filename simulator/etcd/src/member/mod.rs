@@ -51,7 +51,7 @@ pub(super) struct Member {
     /// The commit index replayed from disk at startup. Cleared when the next entry is applied.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// Whether the database has grown through simulated padding, whose bytes are not in the log.
+    /// Whether `Op::Grow` was applied since the last snapshot. The padding is not in the log, so this forces one.
     has_grown: bool,
     allocated: i64,
     format: Option<Version>,
@@ -226,8 +226,8 @@ impl Member {
 
     /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
     ///
-    /// A process that has not reached quorum reports 0 committed and its log's commit index as applied, which may be
-    /// behind its database.
+    /// Until a restarted process reaches a quorum, the first is 0 and the second is the commit index in its log, which
+    /// may be behind its database.
     pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)
@@ -248,13 +248,13 @@ impl Member {
         self.allocated
     }
 
-    /// Returns the hash of all keys at `revision`, if that is the compact revision.
+    /// Returns the hash of all keys at `revision`, or `None` unless the store was last compacted at `revision`.
     pub(super) fn hash_at_compaction(&self, revision: i64) -> Option<u32> {
         let store = &self.state.store;
         (store.compacted() == revision).then(|| store.hash(revision))
     }
 
-    /// The compact revision and the hash of all keys at `revision`, if the store has that revision.
+    /// Returns the compact revision and the key hash at `revision`, or `None` if `revision` is compacted or too new.
     pub(super) fn hash_at_revision(&self, revision: i64) -> Option<(i64, u32)> {
         let store = &self.state.store;
         let is_stored = (store.compacted()..=store.revision()).contains(&revision);

@@ -1,8 +1,8 @@
 //! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
-//! The leader of a quiet cluster sends only every fifth heartbeat, and none while the whole simulation is idle.
-//! Followers extend their election timeout by half the time between the remaining heartbeats, but notice immediately if
-//! the leader's process dies.
+//! The leader of a quiet cluster sends only every fifth heartbeat, and none while the whole simulation is idle. To
+//! compensate, followers extend their election timeout by half of the time that this adds between heartbeats. They
+//! still notice immediately if the leader's process dies.
 //!
 //! Invariants: unless the process was frozen, Raft sees every tick, in order, before any later event.
 
@@ -25,7 +25,7 @@ pub(super) struct TickSchedule {
     heartbeat: Duration,
     /// The time of the last tick.
     last: Duration,
-    /// The ticks remaining until the planned wake-up. Any time beyond them means that the process was frozen.
+    /// The number of ticks until the planned wake-up. If the member wakes later than that, its process was frozen.
     planned: u64,
     count: u64,
     /// The time of the last non-routine message or link change.
@@ -120,8 +120,8 @@ impl Member {
         }
     }
 
-    /// Whether heartbeats can be skipped: the simulation is idle, and this member is a quiet leader or is connected to
-    /// the leader.
+    /// Whether heartbeats can be skipped. The simulation must be idle, and this member must either lead a quiet cluster
+    /// or be connected to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
             true => self.is_quiet(now),
@@ -170,8 +170,8 @@ impl Member {
         (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
 
-    /// Whether a linearizable read would probably be confirmed immediately: this member is the leader and is connected
-    /// to a quorum, or has recently heard from a connected leader.
+    /// Whether a linearizable read would probably be confirmed immediately. A leader must be connected to a quorum. Any
+    /// other member must be connected to the leader and have heard from it recently.
     pub(crate) fn would_confirm_reads(&self, now: Duration) -> bool {
         if self.stopped || self.has_pending_reads() {
             return false;
@@ -221,8 +221,8 @@ impl Member {
         self.ticks.grace_until = now + grace;
     }
 
-    /// Restarts the election timer when the leader disconnects. At the normal heartbeat rate, its last heartbeat would
-    /// have just arrived.
+    /// Restarts the election timer when the leader disconnects, if the leader was skipping heartbeats. Without the
+    /// skipping, a heartbeat would have just arrived and restarted the timer.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.ticks.grace_until > self.ticks.leader_seen_at {
             self.ticks.grace_until = now;
@@ -236,8 +236,8 @@ fn is_bare_heartbeat(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is normal traffic of a healthy cluster: a heartbeat, read or write. These take effect without
-/// waiting for a heartbeat.
+/// Whether `message` is normal traffic of a healthy cluster: a heartbeat, read or write. Skipping heartbeats does not
+/// delay such traffic.
 fn is_routine(message: &Message) -> bool {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgPropose, MsgReadIndex,

@@ -38,7 +38,8 @@ const TCP_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(165);
 /// Idle time after which a stream counts as stalled. A healthy stream sends keepalives more often.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Redials the stream from a peer until the `urls` sender is dropped. A URL change only affects the next attempt.
+/// Dials `peer` for its Raft message stream, and redials whenever the stream ends, until the sender of `urls` is
+/// dropped. New URLs take effect at the next attempt.
 pub(super) async fn maintain_stream(
     server: Arc<Server>,
     peer: u64,
@@ -165,7 +166,7 @@ async fn receive_messages(
 }
 
 /// Completes when a silent stream should be redialled: on TCP keepalive timeout, or when the peer dials this member.
-/// The latter stands in for etcd's "pipeline", which a restarted peer uses until its stream is redialled.
+/// The second case replaces etcd's "pipeline" connection, which a restarted peer uses until its stream is redialled.
 async fn wait_until_stale(calls: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
@@ -194,8 +195,8 @@ fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Op
     }
 }
 
-/// Sends one request to `url` and waits for the reply without a timeout. As in etcd (`rafthttp.NewRoundTripper`), only
-/// connecting is bounded, by `dial`, because packets to an unassigned address are silently dropped.
+/// Sends one request to `url` and returns the reply. As in etcd (`rafthttp.NewRoundTripper`), the reply has no timeout.
+/// Connecting times out after `dial`, because packets to an unassigned address are silently dropped.
 pub(crate) async fn request_url(
     process: &Process,
     url: &Url,

@@ -32,8 +32,8 @@ pub(super) struct Peers {
     own: u64,
     cluster: u64,
     process: Arc<Process>,
-    /// Peer URLs learned outside the Raft log: from the cluster being joined, or from peers that joined while this
-    /// member was down. Without them, such a peer could not replicate to this member as leader (etcd's `AddRemote`).
+    /// Peer URLs that are not in this member's log yet (etcd's `AddRemote`): those fetched when joining, and those of
+    /// peers that joined while this member was down. If such a peer leads, it can replicate here only through them.
     remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
@@ -157,7 +157,7 @@ impl Peers {
         urls.iter().filter_map(|url| Url::parse(url).ok()).collect()
     }
 
-    /// Registers a peer that connected before its addition appeared in this member's log.
+    /// Registers a peer that has connected, but whose `member add` entry has not reached this member's log yet.
     fn add_remote(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
         self.remotes.lock().insert(id, urls.to_vec());
         self.sync_with_membership(server);

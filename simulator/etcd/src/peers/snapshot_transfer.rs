@@ -1,7 +1,7 @@
-//! Transfers a large database snapshot to a lagging peer, taking size / bandwidth of simulated time.
+//! Transfers a large database snapshot to a lagging peer. The simulated duration is its size divided by the bandwidth.
 //!
-//! Most of a large database is synthetic ([`grow_database`](crate::Running::grow_database)), so its bytes are not
-//! sent: each chunk is an empty frame, delayed as if it carried the data.
+//! Most of a large database is synthetic ([`grow_database`](crate::Running::grow_database)), so its bytes are not sent:
+//! each chunk is an empty frame, delayed as if it carried the data.
 //!
 //! Invariants: as in etcd, a transfer has its own connection and does not delay other messages; it needs connectivity
 //! in both directions; an interrupted transfer restarts from the beginning.

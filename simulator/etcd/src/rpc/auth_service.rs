@@ -76,7 +76,7 @@ impl GrpcApi {
         self.with_auth_state(|auth| auth.check_authenticated(&caller))
     }
 
-    /// Converts an auth error to the status that this etcd release's Maintenance service returns.
+    /// Converts the error in `checked` to the gRPC status that the Maintenance service of this etcd release returns.
     pub(super) fn to_maintenance_status(&self, checked: Result<(), Failure>) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;

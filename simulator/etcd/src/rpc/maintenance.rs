@@ -178,7 +178,7 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Admits a Maintenance call that needs the root role.
+    /// Runs the checks of `admit` on a Maintenance call, and also checks that the caller has the root role.
     fn admit_root<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
         let credentials = self.admit(method, request)?;
         self.to_maintenance_status(self.require_root(&credentials))

@@ -80,7 +80,7 @@ impl GrpcApi {
         }
     }
 
-    /// Admits a call that learners reject.
+    /// Counts and checks a call that only voters serve, and returns the caller's credentials.
     fn admit<T>(
         &self,
         method: &'static str,
@@ -89,8 +89,8 @@ impl GrpcApi {
         self.admit_served_by(method, ServedBy::Voters, request)
     }
 
-    /// Counts a call and returns its credentials. Rejects it if this member is a learner that cannot serve it, or if
-    /// the client requires a leader and there is none.
+    /// Counts a call and returns the caller's credentials. Fails if only voters serve the call and this member is a
+    /// learner, or if the client set `require-leader` and this member knows no leader.
     fn admit_served_by<T>(
         &self,
         method: &'static str,
@@ -118,7 +118,7 @@ impl GrpcApi {
         self.server.with_member(|member| Some(response_header(member)))
     }
 
-    /// Returns a response header with the revision of the applied write, or the current revision for a read.
+    /// Returns a response header with the revision from `applied`, or with the current revision if that is `None`.
     fn header_for_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
         self.server.with_member(|member| {
             let revision = applied.map_or(member.state().store.revision(), |it| it.revision);

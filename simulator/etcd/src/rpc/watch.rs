@@ -74,7 +74,7 @@ struct Watcher {
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
-    /// `Some` if progress notifications are enabled; `Some(true)` if no event was sent since the last interval.
+    /// Whether the watcher got no event in this progress interval. `None` if it did not ask for progress notifications.
     progress: Option<bool>,
 }
 

@@ -35,8 +35,8 @@ impl Server {
         }
     }
 
-    /// The peer with the lowest ID whose hash at this member's revision differs. Peers that lag or
-    /// have another compact revision cannot be compared.
+    /// Returns the lowest ID of a peer whose hash differs from this member's, at this member's current revision. Skips
+    /// peers that have not reached that revision or have another compact revision.
     async fn first_differing_peer(&self) -> Option<u64> {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();

@@ -56,8 +56,8 @@ impl Server {
         }
     }
 
-    /// Runs periodic auto-compaction: samples the revision ten times per `period` (at least every 6 minutes) and
-    /// compacts to the oldest sample.
+    /// Runs periodic auto-compaction, which keeps `period` of history. Samples the revision ten times per `period`, or
+    /// every 6 minutes if that is more often, and compacts to the oldest sample that it has kept.
     async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
         let interval = period.min(HOUR);
         let pause = interval / 10;

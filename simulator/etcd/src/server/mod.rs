@@ -138,7 +138,7 @@ impl Server {
         result
     }
 
-    /// Updates the deadlines, and wakes the timer task if the next one is earlier than the one it sleeps until.
+    /// Sets the tick and sync deadlines. Wakes the timer task if it would otherwise sleep past the earlier of them.
     fn set_timer(&self, tick_at: Duration, sync_at: Option<Duration>) {
         let mut timer = self.timer.lock();
         timer.tick_at = tick_at;

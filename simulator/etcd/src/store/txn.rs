@@ -50,7 +50,7 @@ struct BranchWrites {
 }
 
 impl BranchWrites {
-    /// Adds puts, which may overlap each other but not the writes added earlier.
+    /// Records puts to `keys`, which may repeat. Fails if a put or delete that was recorded earlier covers one of them.
     fn add_puts(&mut self, keys: Vec<Vec<u8>>) -> Result<(), Failure> {
         let is_deleted = |key: &[u8]| self.deletes.iter().any(|span| span.contains(key));
         if keys.iter().any(|key| self.puts.contains(key) || is_deleted(key)) {
@@ -61,7 +61,8 @@ impl BranchWrites {
     }
 }
 
-/// Rejects a put to a key that the branch also puts or deletes, in the order of `checkIntervals` in etcd's `key.go`.
+/// Returns the writes of `branch`. Fails if it puts a key twice, or both puts and deletes a key. The order of the
+/// checks follows `checkIntervals` in etcd's `key.go`.
 fn check_overlaps(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
     let mut writes = BranchWrites::default();
     for op in branch {
@@ -135,7 +136,7 @@ impl Store {
     }
 }
 
-/// Whether the comparisons succeeded, for a transaction and each nested one that runs, in execution order.
+/// One entry for a transaction and for each nested one that runs, in execution order: whether its comparisons held.
 type TxnPath = VecDeque<bool>;
 
 impl WriteTxn<'_> {

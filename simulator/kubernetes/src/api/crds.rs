@@ -1,6 +1,6 @@
 //! Serves the custom kinds that stored CRDs define, and validates their objects. `kinds` validates the CRDs themselves.
 //!
-//! Invariants: a kind is served from when its names are accepted until its CRD is removed.
+//! Invariants: serving a kind starts when its CRD's names are accepted, and ends when the CRD is removed.
 
 mod conditions;
 mod controller;
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// Create requests that arrive within this time after a CRD is established are delayed by the same time.
+/// For this long after a CRD is established, each request to create an object of its kind is delayed by this long.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
@@ -38,7 +38,7 @@ impl ApiServer {
         self.crd_queue.enqueue(now, definition.name());
     }
 
-    /// Returns the time until which a create request is delayed, if its CRD was only just established.
+    /// Returns when to handle a create request for `r` if its CRD was only just established, or `None` for no delay.
     pub(super) fn create_delayed_until(
         &self,
         arrived: Timestamp,

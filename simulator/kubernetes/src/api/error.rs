@@ -67,7 +67,7 @@ impl StatusCause {
     }
 }
 
-/// Joins error messages like apimachinery's `Aggregate`: several are put in brackets.
+/// Joins error messages like apimachinery's `Aggregate`: a single message is unchanged, and several become `[a, b]`.
 pub(super) fn aggregate(messages: &[String]) -> String {
     if let [one] = messages { one.clone() } else { format!("[{}]", messages.join(", ")) }
 }

@@ -129,7 +129,7 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
 ];
 
 /// Divides `number` by `factor` while it is divisible, at most `most` times. Returns the quotient and the number of
-/// divisions. Zero gives `(0, 3)`, the index of the empty decimal suffix.
+/// divisions. Zero returns `(0, 3)`, because `DECIMAL_SUFFIXES[3]` is the empty suffix.
 fn divide_out_factor(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);

@@ -39,7 +39,7 @@ impl Registry {
         built_ins().iter().chain(custom.map(|version| &version.resource))
     }
 
-    /// Returns one resource per stored collection, omitting other versions and views of the same objects.
+    /// Returns each resource once, in its storage version. Omits those that only serve another resource's objects.
     pub(super) fn storage_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
@@ -76,7 +76,7 @@ impl Registry {
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
 
-    /// Whether `r` is still the registered version of its custom resource. False once its CRD has changed or been
+    /// Whether the custom resource `r` is still served as it was looked up. False once its CRD has changed or been
     /// deleted.
     pub(super) fn is_current(&self, r: &Arc<Resource>) -> bool {
         let kind = self.custom.get(r.id.as_ref());

@@ -13,7 +13,7 @@ type StaticStr = Cow<'static, str>;
 /// An API resource in one group and version, such as `apps/v1` `statefulsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
-    /// The storage key, for example `statefulsets.apps`. Only the plural name in the core group.
+    /// The storage key: `plural.group`, such as `statefulsets.apps`, or just the plural in the core group.
     pub id: StaticStr,
     /// API group; empty for the core group.
     pub group: StaticStr,

@@ -130,7 +130,7 @@ impl ApiServer {
         objects.map(|stored| self.registry.to_served_version(r, stored)).collect()
     }
 
-    /// Returns one resource per stored collection: built-in ones first, then custom ones.
+    /// Returns each resource once, in its storage version: built-in ones first, then custom ones.
     #[must_use]
     pub fn resources(&self) -> Vec<Arc<Resource>> {
         self.registry.storage_resources().cloned().collect()

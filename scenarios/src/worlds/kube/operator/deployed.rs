@@ -32,12 +32,12 @@ pub(crate) struct DeployedOperator {
     initial_pods: Vec<String>,
     /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
     scaled: Mutex<BTreeMap<String, i32>>,
-    /// Container restart counts at the start of the run, by pod UID. Later pods start at 0.
+    /// Container restart counts at the start of the run, by pod UID. Pods created later count from 0.
     restarts: Mutex<BTreeMap<String, i32>>,
 }
 
-/// Finds the single Deployment that matches `label`, and returns the pod API of its namespace and its pod selector. It
-/// must be unique, because faults delete these pods and many operators use the same labels.
+/// Finds the Deployment that matches `label`, and returns the pod API of its namespace and its pod selector. Fails
+/// unless exactly one matches, because faults delete the selected pods and many operators use the same labels.
 async fn find_deployment_pod_selector(
     kube: &Client,
     label: &str,
@@ -159,7 +159,8 @@ impl DeployedOperator {
     }
 }
 
-/// Returns the replica count to set on the Deployment `key`, and updates the `original` counts.
+/// Returns the replica count for the Deployment `key`: its count in `original` if `up`, otherwise 0. Scaling down saves
+/// `current` in `original`.
 fn target_replicas(
     original: &mut BTreeMap<String, i32>,
     key: String,

@@ -1,7 +1,7 @@
 //! Runs this build's operator in this process, on its own Tokio runtime so that a kill stops all its tasks immediately.
 //!
 //! The operator uses real clients. Only its connections to pods go through the run's dialer, because pod IPs may be
-//! unreachable from this machine. If a fault kills it at a call, it restarts after a short delay.
+//! unreachable from this machine. If a fault kills the operator during a request, it restarts after a short delay.
 
 use std::sync::{Arc, Weak};
 

@@ -65,7 +65,7 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     }
 }
 
-/// Adds the defaults that `given` lacks and returns their resource names.
+/// Copies the entries of `defaults` that `given` lacks into `given`, and returns their resource names.
 fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
     let missing = |name: &&String| given.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();
@@ -152,8 +152,8 @@ impl LimitCheck<'_> {
         }
     }
 
-    /// Returns the violation message if resource `name` breaks a bound, or lacks the required request or limit
-    /// (`required`).
+    /// Returns a violation message if `breaks` is true for the request or limit of resource `name`, or if the one that
+    /// `required` names (`"request"` or `"limit"`) is missing. `bound` and `enforced` describe the rule in the message.
     fn bound_violation(
         &self,
         bound: &str,

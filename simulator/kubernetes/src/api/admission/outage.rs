@@ -1,4 +1,4 @@
-//! Control plane outages, during which built-in controllers cannot write. Network clients are rejected elsewhere.
+//! Control plane outages, during which built-in controllers cannot write. This module does not affect HTTP clients.
 //!
 //! Invariants: kubelet updates and events are still accepted; other writes resume only after all overlapping outages
 //! have ended.
@@ -40,7 +40,7 @@ impl ApiServer {
         self.outages.retain(|it| *it != outage);
     }
 
-    /// Returns the server for a write by the control plane component `manager`, or the error of an active outage.
+    /// Returns `self` if the component `manager` may write now. During an outage, fails for all but the kubelet.
     pub(crate) fn check_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),

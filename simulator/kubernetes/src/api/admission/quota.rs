@@ -90,8 +90,8 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     Err(format!("failed quota: {name}: must specify {}", parts.join("; ")))
 }
 
-/// Returns the quota with `increase` added to its usage, or `None` if it tracks none of those resources. Fails if it
-/// would be exceeded.
+/// Returns `quota` with `increase` added to its usage, or `None` if it limits none of the resources in `increase`.
+/// Fails if the new usage would exceed a limit.
 fn charge_quota(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);

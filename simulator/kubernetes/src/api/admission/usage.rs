@@ -24,8 +24,8 @@ pub(crate) fn containers(spec: &Value) -> impl Iterator<Item = &Value> {
     lists.into_iter().filter_map(Value::as_array).flatten()
 }
 
-/// Returns a pod's effective requests or limits (`part`): the sum over its containers, or its largest init container if
-/// that is more.
+/// Returns a pod's effective `"requests"` or `"limits"`, as `part` selects. For each resource, this is the sum over the
+/// containers, or the highest value of any init container if that is greater.
 pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();

@@ -117,7 +117,8 @@ impl UsedNames {
         taken
     }
 
-    /// Returns a CRD's new accepted names, and the reason and message of its last name conflict, if any.
+    /// Returns the `current` accepted names, updated with each `desired` name that no other CRD uses. Also returns the
+    /// reason and message of the last conflict, if any.
     fn accept_names(
         &self,
         desired: &Value,

@@ -1,6 +1,7 @@
 //! The API server's CRD controllers: they accept names, establish CRDs, and delete the objects of terminating CRDs.
 //!
-//! Invariants: a CRD is removed only after its last object; each step is a separate write, shortly after its cause.
+//! Invariants: a CRD is removed only after all its objects are gone. Each controller step is a separate write, made
+//! shortly after the change that triggers it.
 
 use std::sync::Arc;
 

@@ -124,7 +124,7 @@ fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
     *fields = renamed;
 }
 
-/// Adds the event fields that Go serializes even when they are empty.
+/// Copies the fields of `shown` that `event` lacks into `event`. Go serializes these fields even when they are empty.
 fn add_empty_fields(event: &mut Value, shown: &Value) {
     let event = ensure_object(event);
     for (name, value) in shown.as_object().into_iter().flatten() {

@@ -40,7 +40,7 @@ pub(crate) struct Kind {
     pub unmodelled: &'static [&'static str],
     /// Whether updating a missing object creates it.
     pub created_by_update: bool,
-    /// Whether `deletecollection` is supported. Only applies to cluster-scoped kinds.
+    /// Whether a cluster-scoped kind supports `deletecollection`. Namespaced kinds always do.
     pub delete_collection: bool,
     /// Names of objects that cannot be deleted.
     pub undeletable: &'static [&'static str],
@@ -48,7 +48,7 @@ pub(crate) struct Kind {
     pub deprecation: Option<&'static str>,
     /// The etcd key prefix that a real server uses, if it is not the plural name.
     pub etcd_prefix: &'static str,
-    /// Conversions for a kind that serves objects stored by another kind.
+    /// Set if this kind has no storage of its own: converts to and from the objects that another kind stores.
     pub view: Option<ApiConversion>,
 
     /// Validates an object name. Returns the error message if it is invalid.
@@ -85,7 +85,7 @@ pub(crate) struct Kind {
 
     /// Returns the deletion grace period in seconds, given the requested one.
     pub grace: Option<fn(&Value, Option<i64>) -> i64>,
-    /// Marks an object as terminating, instead of the default of setting its grace period and incrementing its
+    /// Marks an object as terminating. If `None`, the server sets the object's grace period and increments its
     /// generation.
     pub mark: Option<fn(Timestamp, &mut Value)>,
     /// Whether an object's deletion is blocked even though `metadata.finalizers` is empty.
@@ -102,7 +102,7 @@ pub(crate) struct Kind {
 /// A table column's name and priority. Columns with a priority above 0 appear only in wide output.
 pub(crate) type TableColumn = (&'static str, i64);
 
-/// A subresource: its name, kind (group, version, kind; empty for that of the object) and verbs.
+/// A subresource's name, its `[group, version, kind]` (empty if the same as the parent object's), and its verbs.
 pub(crate) type Subresource = (&'static str, [&'static str; 3], &'static [&'static str]);
 
 /// Conversions between an object's stored form and its form in another API group.

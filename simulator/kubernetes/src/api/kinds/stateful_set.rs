@@ -152,8 +152,8 @@ fn validate_status(status: &Value) -> Vec<StatusCause> {
     causes
 }
 
-/// Returns the spec as used to validate its pod template: with a volume for each PVC template, and without `hostname`
-/// and `subdomain`, which the controller sets.
+/// Returns a copy of `spec` whose pod template is ready for validation. The copy has a volume for each PVC template,
+/// and omits `hostname` and `subdomain`, which the controller sets.
 fn spec_for_template_validation(spec: &Value) -> Value {
     let mut spec = spec.clone();
     let claims: Vec<Value> = array_items(&spec["volumeClaimTemplates"])

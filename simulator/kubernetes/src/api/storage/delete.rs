@@ -122,8 +122,8 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// Replaces the object's `foregroundDeletion` or `orphan` finalizer according to the request's propagation policy, if
-/// it has one.
+/// Sets the `foregroundDeletion` or `orphan` finalizer that `propagation` requires, and removes those that it does not.
+/// Does nothing if `propagation` is `None`.
 fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation>) {
     let Some(propagation) = propagation else {
         return;
