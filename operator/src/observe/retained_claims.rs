@@ -35,8 +35,8 @@ pub(super) fn claims_by_cluster_name<'a>(
     })
 }
 
-/// Returns the PVC name prefix of the cluster with this UID. The prefix contains another UID if that cluster adopted
-/// its volumes.
+/// Returns the name prefix of the PVCs that are labelled with the cluster UID `uid`. If that cluster adopted its PVCs,
+/// the prefix contains the UID of the cluster that created them.
 pub(super) fn claim_prefix_for_uid(
     claims: &Store<Packed<PersistentVolumeClaim>>,
     identity: &ClusterIdentity,
@@ -64,8 +64,8 @@ pub(super) fn owned_since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
     taken.or_else(|| claim.creation_timestamp().map(|created| created.0))
 }
 
-/// Whether the PVC may hold an earlier cluster's data and is not about to be deleted. The target of an unfinished
-/// restore does not count.
+/// Whether the PVC was retained from another cluster: it may hold data, has no owner and is not being deleted. A PVC
+/// whose restore never finished does not count.
 pub(super) fn is_retained(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> bool {
     let noted = claim.annotations();
     let never_began =

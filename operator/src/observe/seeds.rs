@@ -96,8 +96,8 @@ pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &
     .await;
 }
 
-/// Whether these metrics are from this member, and it has saved the initial membership. With `hostNetwork`, another etcd on the
-/// node may answer.
+/// Whether `metrics` come from the etcd with the ID `member` and show that it has saved the initial membership. The ID
+/// is checked because, with `hostNetwork`, another etcd on the node may answer.
 fn has_bootstrapped(metrics: &str, member: u64) -> bool {
     // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before that.
     parse_labelled_metric(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()

@@ -1,8 +1,8 @@
 //! Handles a split brain recorded by an earlier operator release: member 0 lost its data and bootstrapped an empty
 //! cluster.
 //!
-//! Members cannot bootstrap a cluster (`plan/bootstrap/seed.rs`), but the operator may be upgraded while a status has
-//! `beganAgain`. Such a member keeps its old IDs, so its member list would be mistaken for the real one.
+//! This release prevents that (`plan/bootstrap/seed.rs`), but may inherit a status that has `beganAgain`. The member
+//! keeps its old member and cluster IDs, so its member list would be mistaken for the real one.
 
 use super::{Observed, parse_member_id};
 use crate::{cluster::identity::ClusterIdentity, etcd::Member};

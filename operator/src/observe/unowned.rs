@@ -54,8 +54,8 @@ pub(crate) enum OtherOperator {
 }
 
 impl OtherOperator {
-    /// Returns the other operator's PVC name prefix, which is also the `start-empty` annotation value that ignores
-    /// those PVCs.
+    /// Returns the name prefix of the other operator's PVCs. A user who sets the `start-empty` annotation to this
+    /// prefix makes this operator ignore those PVCs.
     fn claim_prefix(cluster: &str) -> String {
         format!("data-{cluster}")
     }
@@ -85,8 +85,8 @@ impl OtherOperator {
     }
 }
 
-/// Detects whether another operator manages or has managed this EtcdCluster. The first status write would drop that
-/// operator's spec fields.
+/// Detects whether another operator manages or has managed this EtcdCluster. If so, this operator must not write the
+/// status: the write would drop the other operator's spec fields.
 pub(crate) fn detect_other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,

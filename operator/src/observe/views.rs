@@ -117,7 +117,7 @@ pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
 }
 
 /// Returns when the running etcd container lost readiness. Both timestamps come from the kubelet, so clock skew does
-/// not matter. A pod made unready by the node controller or a sidecar does not count.
+/// not matter. Returns `None` if the node controller or a sidecar made the pod unready.
 fn readiness_lost_at(
     status: Option<&PodStatus>,
     container: Option<&ContainerStatus>,
@@ -178,8 +178,8 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
     }
 }
 
-/// Builds the view of a PVC left by another cluster. `owned` is set if it has any owner, because it is deleted with
-/// that owner.
+/// Builds the view of a PVC left by another cluster. `owned` is true if the PVC has any owner at all, because
+/// Kubernetes deletes the PVC with that owner.
 pub(super) fn leftover_claim_view(
     left: &PersistentVolumeClaim,
     identity: &ClusterIdentity,

@@ -17,8 +17,8 @@ impl ClaimView {
     }
 }
 
-/// Sets `home` on the PVC of each pod that is unschedulable because of its volume. Makes no API calls in a healthy
-/// cluster.
+/// For each pod that is unschedulable because of its volume, records in `ClaimView::home` whether any node can still
+/// mount the volume. Makes no API calls in a healthy cluster.
 pub async fn observe_volume_topology(kube: &Client, observed: &mut Observed) {
     for (ordinal, pod) in &observed.pods {
         if is_blocked_by_volume(pod)

@@ -19,7 +19,7 @@ pub enum Action {
         id: u64,
     },
     /// Transfer leadership, so that removing or restarting the leader causes no election. `from` and `to` are ordinals;
-    /// `id` is the new leader's.
+    /// `id` is the member ID of the new leader.
     MoveLeader {
         from: u32,
         to: u32,
@@ -30,7 +30,7 @@ pub enum Action {
         id: u64,
         why: RemovalReason,
     },
-    /// Transfer leadership to or from an external member. `id` is the new leader's.
+    /// Transfer leadership to or from an external member. `id` is the member ID of the new leader.
     PassLeadership {
         from: String,
         to: String,
@@ -69,7 +69,7 @@ pub enum Action {
         uid: String,
         size: String,
     },
-    /// Retain the PersistentVolume of a member that a recovery or restore leaves behind, so that it outlives its PVC.
+    /// Make a PersistentVolume outlive its PVC, because a recovery or restore drops the member whose data it holds.
     KeepVolume {
         ordinal: u32,
         uid: String,
@@ -139,7 +139,7 @@ pub enum RemovalReason {
     ScaleDown,
     /// The learner did not start or catch up in time. It is added again afterwards.
     LearnerLate,
-    /// The learner took the ID of the previous member with its ordinal. It is added again afterwards.
+    /// The learner started with the ID of the member that had its ordinal before. It is added again afterwards.
     LearnerMisled,
     /// The member's data is lost. It is added again afterwards.
     DataLost(DataLoss),
@@ -195,7 +195,7 @@ impl Action {
 }
 
 impl RestartReason {
-    /// Whether the restart is not a repair, so that it can wait until the other members are healthy.
+    /// Whether the restart can wait until the other members are healthy. A restart that repairs a member cannot.
     #[must_use]
     pub fn can_wait(self) -> bool {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced)

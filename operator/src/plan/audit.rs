@@ -19,7 +19,7 @@ pub enum AuditFinding {
     /// The plan takes an action while the membership is unknown.
     #[error("{0} is planned while the membership is unknown")]
     Blind(String),
-    /// The plan removes a voter although the remaining responsive voters are no quorum.
+    /// The plan removes a voter although the remaining responsive voters would not form a quorum.
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
     Quorum { id: u64, left: usize, voters: usize },
     /// The plan scales the StatefulSet below a member's ordinal.
@@ -40,7 +40,7 @@ pub enum AuditFinding {
     /// The plan restarts a pod whose UID differs from the observed one.
     #[error("the plan restarts member {0} using a pod UID that was not observed")]
     UnseenPod(u32),
-    /// The plan promotes a learner although the responsive voters would be no quorum.
+    /// The plan promotes a learner although the responsive voters would not form a quorum afterwards.
     #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]
     Promotion { id: u64, left: usize, voters: usize },
     /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
@@ -61,7 +61,7 @@ pub enum AuditFinding {
     /// The plan uses `force-new-cluster` while there is quorum, on several members, or without approval.
     #[error("force-new-cluster is planned {0}")]
     Forced(&'static str),
-    /// Changes the membership while a member runs that was started with `force-new-cluster`.
+    /// The plan changes the membership while a member is running with `force-new-cluster`.
     #[error("{0} is planned while a member runs with force-new-cluster")]
     BesideForced(String),
     /// The plan changes a peer URL to one on which the pod does not listen.
@@ -70,7 +70,7 @@ pub enum AuditFinding {
     /// The plan removes an external member without the user's approval.
     #[error("the plan removes external member {0:x} without the user's approval")]
     NotDismissed(u64),
-    /// The plan takes the majority from the external members without the user's approval.
+    /// The plan promotes a learner, without approval, although the external members would lose their majority.
     #[error(
         "promoting learner {0:x} would leave the external members without a quorum of their own"
     )]
@@ -138,8 +138,8 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
     }
 }
 
-/// Whether the action restarts a member that trusts only lost CAs, while every other pod is ready or has the current
-/// CAs.
+/// Whether `action` restarts a member that trusts only CAs whose keys are lost, and every other pod is ready or already
+/// trusts the current CAs.
 fn is_lost_ca_restart(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -311,8 +311,8 @@ fn check_data_copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Opt
     (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
 }
 
-/// Checks that no pod is deleted while it is all that keeps a member's terminating PVC alive. A pod that never ran is
-/// exempt: it cannot be scheduled with such a PVC.
+/// Checks that the plan deletes no pod whose terminating PVC holds a member's data: the PVC would go with the pod. A
+/// pod that never ran is exempt, because it cannot be scheduled with a terminating PVC.
 fn check_pod_deletions(
     desired: &Desired,
     observed: &Observed,
@@ -393,7 +393,7 @@ fn check_restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<
     is_healthy.then_some(AuditFinding::RestartBesideSick { ordinal: *ordinal, silent })
 }
 
-/// Checks that a rollout restarts no healthy voter that is the leader, and none while a learner is joining.
+/// Checks that a rollout restarts neither a healthy leader nor, while a learner is joining, any healthy voter.
 fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::RestartPod {
         ordinal,

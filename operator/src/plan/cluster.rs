@@ -61,8 +61,8 @@ impl<'a> Cluster<'a> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
-    /// Returns the ordinals of members that have started at least once. That includes a learner that passed its startup
-    /// probe but has not published its URLs: it may be promoted at any time, and must not restart without its data.
+    /// Returns the ordinals of members that have started at least once. A learner counts once it passes its startup
+    /// probe, even before it publishes its URLs: it may be promoted at any time, and must not restart without its data.
     pub(super) fn started_ordinals(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
@@ -71,8 +71,8 @@ impl<'a> Cluster<'a> {
         started.map(|(ordinal, _)| *ordinal).collect()
     }
 
-    /// Whether a voter has a recorded volume. An initial member has data on it, and may have voted, before it publishes
-    /// its URLs.
+    /// Whether `member` is a voter whose volume is recorded in the status. This covers an initial member that has not
+    /// published its URLs yet, but already has data and may have voted.
     pub(super) fn is_seeded(&self, member: &Member) -> bool {
         !member.learner
             && self.observed.recorded_member(member.id).is_some_and(|it| it.volume.is_some())

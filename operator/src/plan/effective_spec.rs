@@ -44,13 +44,13 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
     held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
 }
 
-/// Whether the live pod template is kept. For [`EffectiveSpec::PendingOn`], the controller plans again with that
-/// release.
+/// Whether the StatefulSet keeps its current pod template. Also true for [`EffectiveSpec::PendingOn`], in which case
+/// the controller plans again with the etcd release that the variant holds.
 pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     choose_spec(desired, observed, now) != EffectiveSpec::Pending
 }
 
-/// The release that members run, if the spec names another one and the change has not begun.
+/// Returns the etcd release that the members run, if the spec names another one and no member has moved to it.
 fn running_release(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
     let (versions, target) = (recorded_versions(desired, observed), desired.version);
     let version = versions.iter().copied().max()?;
@@ -79,7 +79,8 @@ fn running_release(desired: &Desired, observed: &Observed) -> Option<EtcdRelease
     Some(EtcdRelease { version, image })
 }
 
-/// The versions of this operator's members. `status.version` also counts external ones, and is absent on reused volumes.
+/// Returns the etcd versions that the status records for the managed members. `status.version` alone is not enough: it
+/// also covers external members, and is unset after volumes are adopted.
 fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
     let status = &observed.status;
     let ours =
@@ -96,8 +97,8 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
     problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
-/// Whether an in-place restore uses a snapshot that the running release cannot read. The restore request then approves
-/// the upgrade.
+/// Whether an approved in-place restore uses a snapshot from a later minor release than `running`, which cannot read
+/// it. The restore request then counts as approval of the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by =
         in_place::approved_source(desired, observed).and_then(|source| source.etcd_version);

@@ -98,8 +98,9 @@ impl Gate {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
 
-    /// Checks that this voter's pod can be restarted for a spec change. A voter without a leader always can. With three
-    /// or more voters this keeps quorum; with one or two, the restart that the user asked for briefly loses it.
+    /// Checks that this voter's pod can be restarted for a spec change. A voter that sees no leader can always be
+    /// restarted. With three or more voters, the check preserves quorum. With one or two, it accepts a brief outage,
+    /// because the user asked for the change.
     ///
     /// # Errors
     /// Fails if the voter has a leader and another voter is unhealthy.

@@ -162,8 +162,7 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     plan
 }
 
-/// Keeps the pod repair rules running during an in-place restore, so that a spec edit can fix a member that fails to
-/// start.
+/// Adds a pod repair to an idle in-place restore `plan`, so that a spec edit can fix a member that fails to start.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -199,7 +198,7 @@ fn plan_login_required(desired: &Desired, observed: &Observed, now: Timestamp) -
         .with_action(rules::repair_without_quorum(desired, observed, now))
 }
 
-/// Plans for a cluster without quorum, adding repairs that are safe without it.
+/// Plans for a cluster without quorum. If that yields no action, falls back to a repair that needs no quorum.
 fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let mut plan = plan_unknown_membership(desired, observed, now, why);
     let planned = plan.action.take();
@@ -389,7 +388,7 @@ impl Plan {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }
 
-    /// Sets the action and its rule name, if there is one.
+    /// Sets the action and the rule name from `decided`. Leaves the plan unchanged if `decided` is `None`.
     fn with_action(self, decided: Option<(Action, &'static str)>) -> Self {
         match decided {
             Some((action, rule)) => Self { action: Some(action), rule: Some(rule), ..self },

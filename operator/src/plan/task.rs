@@ -63,7 +63,7 @@ pub enum Task {
 pub enum BackupReason {
     /// The backup schedule was due at this time.
     Schedule(Timestamp),
-    /// The log archiver needs a new base backup. Holds the start time of the archiver that could not continue.
+    /// The log archiver needs a full backup to resume from. Holds the time of its request.
     Log(Timestamp),
     /// The backup precedes a change of etcd's minor version.
     Upgrade,

@@ -151,8 +151,8 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     new_condition(READY, holds, &format!("{phase:?}"), message)
 }
 
-/// Whether the cluster is scaled to 0. It keeps running while stopping its pods would lose data, or while its members
-/// are leaving an external cluster.
+/// Whether the cluster counts as stopped: `spec.size` is 0, no member has its data on a deleted PVC, and no pod remains
+/// that still has to leave a cluster with external voters.
 fn is_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
@@ -371,8 +371,8 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
     ))
 }
 
-/// Computes `Degraded` during the first start. Members get `MEMBER_START_TIMEOUT`, unless one has already exited with a
-/// known error.
+/// Computes `Degraded` during the first start. It turns true if the plan reports a fault, a member takes longer than
+/// `MEMBER_START_TIMEOUT` to start, a member exits with a known error, or a seed pod fails.
 fn bootstrap_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
     let has_known_error = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
@@ -400,16 +400,16 @@ fn has_unattributed_corruption(observed: &Observed) -> bool {
     is_unclear && observed.all_reports().any(MemberReport::has_any_corrupt_alarm)
 }
 
-/// The message for corruption that no majority can attribute. Any member may have the correct data, so none must be
-/// deleted.
+/// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
+/// correct data, so the user must delete none.
 const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs and no majority agrees: do not \
      delete any member. Once all members respond, a member that differs from a majority is replaced. \
      Otherwise restore an earlier backup (`kubectl get etcdbackups`, annotation \
      etcd.etcd.io/restore), or save each member's data with `etcdctl snapshot save` and allow \
      writes again with `etcdctl alarm disarm`";
 
-/// Whether the cluster is being created and all its pods are new. A majority responds before the remaining members have
-/// started.
+/// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
+/// normal that a majority responds while the remaining members are still starting.
 fn are_initial_pods_new(observed: &Observed, now: Timestamp) -> bool {
     let mut created = observed.pods.values().map(|pod| pod.created);
     observed.status.phase == Phase::Creating

@@ -46,7 +46,7 @@ fn is_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Computes `status.guest`: whether external members remain in a cluster that the managed members joined or have left.
+/// Computes `status.guest`: whether there are external members, and the managed ones joined them or have all left.
 pub(super) fn is_guest(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || cluster_being_joined(observed, plan).is_some();

@@ -113,9 +113,9 @@ fn member_status(
     }
 }
 
-/// The PVC that a running member has mounted. A PVC that was created after the container started does not replace
-/// the recorded one. The start time comes from the node's clock, which may be behind the API server's, so it
-/// never prevents the first record.
+/// Returns the PVC to record as the member's volume, or `None` to keep the recorded one. If `is_recorded`, a PVC that
+/// is terminating or newer than the container is ignored. Otherwise its age is not checked, because the container's
+/// start time comes from the node's clock, which may be behind the API server's.
 fn claim_in_use(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);

@@ -171,8 +171,8 @@ pub fn cluster_id(observed: &Observed) -> Option<String> {
     observed.status.cluster_id.clone().or_else(known)
 }
 
-/// Computes the status just after a majority stopped responding, which may be only a leader election. Keeps the
-/// previous conditions, but counts only members that still respond as healthy.
+/// Computes the status just after a majority stopped responding, when the cause may be just a leader election. Keeps
+/// the previous conditions, and marks the members that no longer respond as unhealthy.
 #[must_use]
 pub fn provisional_status(
     desired: &Desired,
@@ -257,8 +257,8 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
     conditions.any(|condition| condition.type_ == AVAILABLE && condition.status == "True")
 }
 
-/// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a write can be skipped if
-/// another step follows immediately. Member changes are never skipped, because later reconciles depend on them.
+/// Whether two statuses are equal apart from the reason and message of `Progressing`. If so, the status write can be
+/// skipped when another step follows at once. A change to the members must be written: later reconciles depend on it.
 #[must_use]
 pub fn differ_only_in_progress(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     are_equal_ignoring(one, other, |status| {
@@ -321,10 +321,10 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
     under_way.max().unwrap_or(0).max(previous.recoveries)
 }
 
-/// Computes `status.lostAtIndex`, the last Raft index of the current outage.
+/// Computes `status.lostAtIndex`, the highest commit index in the current outage.
 ///
-/// It is fixed once the status offers a recovery, and updated if an approval belongs to an earlier outage. Until then
-/// it may change, because a majority that fails during an observation may still commit an entry.
+/// It follows the members' reports at first, because a majority that fails during an observation may still commit an
+/// entry. It is frozen once the status offers a recovery, unless the user's approval has expired.
 fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
@@ -336,10 +336,10 @@ fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Opti
     known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 
-/// The policy that applies if the user deletes the cluster now, read from the owner references of the PVCs.
+/// Returns the retention policy that would apply if the user deleted the cluster now, from the PVCs' owner references.
 ///
-/// A joined cluster has an ID before it has a PVC. It reports the spec's policy, because an ID without a policy marks a
-/// status that an older CRD has pruned.
+/// Without PVCs, it returns the recorded policy or else the spec's. A joined cluster has an ID before it has a PVC, and
+/// a status with an ID but no policy would look as if an older CRD had pruned it.
 fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
     let claims = observed.claims.values();
     let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
@@ -377,7 +377,7 @@ fn is_settled(
         && external_members::managed_voter_counts(desired, observed, gate).0 == size
 }
 
-/// Returns the highest etcd version that a member runs. Includes the recorded version unless all members respond.
+/// Returns the highest etcd version that a member reports. If some member is silent, `status.version` counts too.
 fn latest_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reports = members.iter().filter_map(|member| observed.report_of(member.id));

@@ -51,7 +51,7 @@ fn certificate_transition(
     (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
 }
 
-/// Builds the transition for a changed condition, with the reason `bad` if it is now false and `good` if it is true.
+/// Builds the transition for the changed condition `is`. The reason is `good` if `is` is true, and `bad` otherwise.
 fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
     Transition::new(fault, if fault { bad } else { good }, &is.message)

@@ -69,7 +69,7 @@ const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("volumes", &["name"]),
 ];
 
-/// Pairs each of `items` with the entry of `candidates` with the same merge keys. `None` if `list` has none.
+/// Pairs each of `items` with the candidate that has equal merge keys. `None` if the field `list` has no merge keys.
 pub(crate) fn pair_by_merge_key<'a>(
     list: &str,
     items: &'a Value,

@@ -51,8 +51,8 @@ pub fn config_files(
     render_files(STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
-/// Renders the files for a cluster that also has external members. Those are listed by ID, because names may clash and
-/// etcd compares only URLs.
+/// Renders the members' files for a cluster that also has `external` members. `initial-cluster` names those by their
+/// IDs, because their real names may clash and etcd compares only URLs.
 #[must_use]
 pub fn files_with_external_members(
     desired: &Desired,
@@ -93,8 +93,8 @@ pub fn started_member_file(desired: &Desired, ordinal: u32, id: u64) -> String {
     ConfigRenderer::new(desired).render_started(ordinal, id)
 }
 
-/// Renders the file with which a surviving member starts with `force-new-cluster`. The member gets a recovery name,
-/// which etcd shows in the membership while a process with this file runs.
+/// Renders the file with which a surviving member starts with `force-new-cluster`. The file gives the member a special
+/// recovery name, so etcd's member list shows whether the running process was started with the flag.
 #[must_use]
 pub fn force_new_cluster_file(
     desired: &Desired,
@@ -110,8 +110,8 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Appends a comment with the previous pod's UID to each file, because a member that serves nothing cannot be asked
-/// which file it started with.
+/// Appends a comment with `pod`, the UID of the member's previous pod, to each file. The UID tells whether a pod
+/// predates the file, which a member that serves no requests cannot be asked.
 #[must_use]
 pub fn with_previous_pod(
     mut files: BTreeMap<String, String>,
@@ -179,7 +179,7 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// Returns `files` with the settings of the `live` files, for members whose pod template is not being updated.
+/// Returns `files` with their settings replaced by those in `live`. Used while the pod template is kept unchanged.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,

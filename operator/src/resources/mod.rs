@@ -50,7 +50,8 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace would start duplicate members, whose copied data would connect them to the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that records the set of defaults that a cluster was created with, if they are not etcd's own.
+/// The annotation that names the default settings with which a cluster was created. If those are etcd's own defaults,
+/// only the PVCs have it.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 /// The StatefulSet annotation that holds the cluster's last valid spec.

@@ -78,8 +78,8 @@ pub fn template_hash(desired: &Desired) -> String {
 }
 
 thread_local! {
-    /// A cache of recent template hashes and their inputs. Every reconcile round needs one, and rendering the pod each
-    /// time costs an eighth of the operator's work.
+    /// A cache of recent template hashes and their inputs. Every reconcile round needs the hash, and rendering the pod
+    /// each time would take an eighth of the operator's work.
     static HASH_CACHE: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -168,8 +168,8 @@ pub(super) fn scheduling_fields(pod: &PodTemplate) -> [(&'static str, Option<Val
     ]
 }
 
-/// Returns a pod security context that passes the restricted Pod Security Standard. The user's context replaces the
-/// default IDs, or leaves them to the platform.
+/// Returns a pod security context that passes the restricted Pod Security Standard. If `pod` has its own context, the
+/// default user and group IDs are omitted, so that the user or the platform chooses them.
 pub(super) fn security_context(pod: &PodTemplate) -> Value {
     let ids =
         json!({"runAsUser": NON_ROOT_UID, "runAsGroup": NON_ROOT_UID, "fsGroup": NON_ROOT_UID});
@@ -208,8 +208,8 @@ fn default_anti_affinity(desired: &Desired) -> Value {
     }]}})
 }
 
-/// Returns the constraint that spreads members over zones. A volume then keeps its member in the first zone it was
-/// scheduled to.
+/// Returns the constraint that spreads members over zones. It matters at first scheduling: a volume then pins its
+/// member.
 fn default_zone_spread(desired: &Desired) -> Value {
     json!([{
         "maxSkew": 1,

@@ -21,8 +21,8 @@ use crate::cluster::{
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const FIRST_SEED_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation on the first PVC that limits the number of initial members to fewer than `spec.size`. It also names
-/// the spec that the limit applies to.
+/// The annotation on the first PVC that limits the number of initial members to fewer than `spec.size`. Its value is
+/// `MEMBERS/SPEC`, and the limit applies only while `SPEC` equals [`first_seed_value`].
 pub(crate) const SEED_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The seed pod annotation with its [`InitialCluster::inputs`].
@@ -68,9 +68,8 @@ pub struct InitialCluster {
 impl InitialCluster {
     /// Derives the cluster to seed from the PVCs' [`FIRST_SEED_ANNOTATION`] and [`SEED_LIMIT_ANNOTATION`] values.
     ///
-    /// After an edit or a limit, a volume may have a data directory for another member list or etcd version, or one
-    /// that an interrupted seed left incomplete. A different token gives different member IDs, and with them new
-    /// directories.
+    /// A spec edit or a limit changes the token, and with it the member IDs and data directories. An old directory may
+    /// be for another member list or etcd version, or may be incomplete because its seed pod was interrupted.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,
@@ -135,7 +134,7 @@ pub(crate) fn seed_pod(
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
-/// Adds the PVC, as the StatefulSet controller would. The members' ConfigMap does not exist yet.
+/// Adds the member's PVC to the pod `spec`, and makes the members' ConfigMap optional: it does not exist yet.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
     let config_map = identity.config_map_name();

@@ -79,10 +79,10 @@ pub(crate) fn restore_completed_patch(
     annotation_patch(uid, version, annotations)
 }
 
-/// The value of [`RESTORED_ANNOTATION`] that matches no restore target.
+/// The value of [`RESTORED_ANNOTATION`] for restored data that must not be reused. It matches no restore target.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
-/// Returns the patch that makes the restored data on a PVC match no restore target.
+/// Returns the patch that marks the restored data on a PVC as discarded, so that no restore reuses it.
 pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
     annotation_patch(uid, version, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
 }

@@ -215,7 +215,7 @@ pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertific
     active.is_well_formed().then_some(active)
 }
 
-/// Builds the operator's TLS client from the Secret with the active certificates, and returns those too.
+/// Reads the active certificates from `secret`, and returns a TLS client for the operator together with them.
 pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCertificates)> {
     let active = read_active_certificates(secret)?;
     let name = secret_text(secret, SERVER_NAME_KEY)?;

@@ -1,8 +1,8 @@
 //! Manages the log archiver pod, which streams every etcd write to the backup store, and the full backups that it
 //! requests.
 //!
-//! Invariants: there is one archiver pod at a time. It is deleted before a restore replaces the cluster, and gets one
-//! full backup each time it cannot continue.
+//! Invariants: there is one archiver pod at a time. It is deleted before a restore replaces the cluster. Each time the
+//! archiver cannot resume streaming, the operator takes one full backup for it to resume from.
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 
@@ -14,24 +14,24 @@ use crate::{
     resources::backup::archiver_pod::{archiver_pod_name, log_backup_prefix},
 };
 
-/// A pod still terminating this long after its deadline is on an unreachable node and is force-deleted. Two archivers
-/// do no harm.
+/// How long after its deletion deadline a terminating archiver pod is force-deleted, because its node is unreachable.
+/// This is safe: two archivers that run at once do no harm.
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// The minimum age at which a pod that lacks its cloud workload identity is recreated.
 const RECREATE_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
-/// Time for a running agent to become ready after a usable full backup, not counting one upload interval.
+/// How long a running archiver may take to become ready after a usable full backup, on top of one upload interval.
 const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// Number of consecutive full backups that are taken without delay. A busy cluster needs two.
+/// How many full backups in a row the archiver gets before the back-off applies. A busy cluster needs two.
 const MAX_IMMEDIATE_BACKUPS: usize = 2;
 /// The initial delay between further full backups. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// Backups older than this do not increase the back-off.
 const BACKOFF_WINDOW: SignedDuration = SignedDuration::from_hours(24);
-/// A backup after which the agent stored writes for this long does not increase the back-off.
+/// If the archiver stored writes for this long after a full backup, that backup does not increase the back-off.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// Returns the next task for the log archiver: create its pod, delete it, or take a full backup.
@@ -78,8 +78,8 @@ fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool 
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Returns when a running agent became unready, if it seems to wait for a backup whose request was lost with the
-/// previous pod.
+/// Infers a backup request that was lost with the previous archiver pod, and returns when the archiver became unready.
+/// The sign is a running archiver that stays unready although the cluster has quorum, with no backup taken since.
 fn lost_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
@@ -100,8 +100,8 @@ fn ready_timeout(backups: &BackupsView) -> SignedDuration {
     READY_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
 }
 
-/// Requests a full backup for the archiver to continue from, unless one is running, may suffice, or the back-off
-/// applies.
+/// Returns the task that takes a full backup for the archiver to resume from. Returns `None` if a backup is running, if
+/// the archiver may still resume from the latest backup, or during the back-off.
 fn request_full_backup(
     desired: &Desired,
     backups: &BackupsView,
@@ -123,8 +123,8 @@ fn request_full_backup(
     Some(Task::BackUp { name, why: BackupReason::Log(requested) })
 }
 
-/// Whether the running agent may still continue from the latest backup. One that was created before the request may be too old,
-/// which shows when the agent does not become ready.
+/// Whether the archiver may still resume from the backup `latest`. A backup created before `requested` may be too old,
+/// so it counts only until the archiver has had time to become ready.
 fn may_resume_from_latest(
     backups: &BackupsView,
     latest: &LatestBackup,

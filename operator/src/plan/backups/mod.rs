@@ -53,8 +53,8 @@ fn stop_restore(observed: &Observed) -> Option<Task> {
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
-/// Discards restored data that must not be reused, because a restore skips the download if the PVC already has its
-/// target. `@latest` goes stale once the old cluster serves again.
+/// Discards restored data that must not be reused: data that is damaged, or from `@latest` once the old cluster serves
+/// again. Otherwise the next restore of the same target would find it on the PVC and skip the download.
 fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
@@ -119,7 +119,7 @@ fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestam
     }
 }
 
-/// Compares a drill cluster with its backup once it serves. The result goes into its status.
+/// Returns the task that compares a serving drill cluster with its backup, unless the status has the result.
 fn compare_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();

@@ -16,12 +16,12 @@ use crate::{
     validate::Desired,
 };
 
-/// The first 3.5 patch release whose learners fail the readiness probe. With earlier ones, clients would be routed to a
-/// learner that awaits approval.
+/// The first 3.5 patch release whose learners fail the readiness probe. With an earlier release, the client Service
+/// would route clients to a learner that waits for the user to approve its promotion.
 const MIN_PATCH_FOR_3_5: u16 = 19;
 
-/// Message for a member whose metrics cannot be read. Only the leader's metrics show whether it reaches a learner, and
-/// any voter may become the leader.
+/// The message for a member whose metrics the operator cannot read. It needs the metrics of every voter: any voter may
+/// become the leader, and only the leader's metrics show whether the leader reaches a learner.
 pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, but needs the metrics to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.

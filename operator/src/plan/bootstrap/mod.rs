@@ -1,4 +1,4 @@
-//! Whether a cluster has been bootstrapped, and the first start of its members. `seed.rs` creates their data directories.
+//! Detects whether a cluster is bootstrapped and plans its first start. `seed.rs` creates the data directories.
 
 pub(super) mod adopt_volumes;
 pub(super) mod join;
@@ -20,8 +20,8 @@ use crate::{
 /// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
 pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
-/// Whether the cluster has been bootstrapped, according to the status or a member's configuration. The configuration is
-/// ignored during a restore, when it already looks like that of a started member.
+/// Whether the cluster has been bootstrapped, according to the status or a member's configuration file. During a
+/// restore only the status counts, because the file looks like that of a started member from the beginning.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
         || (restored_backup(observed).is_none() && has_existing_cluster_config(observed))
@@ -32,7 +32,7 @@ fn has_existing_cluster_config(observed: &Observed) -> bool {
     files.any(|file| member_config::joins_existing(file))
 }
 
-/// Returns the backup that was restored to the volume of member 0, until that member's first start is complete.
+/// Returns the backup that was restored to member 0's volume, as long as the cluster is new and has no ID yet.
 pub(super) fn restored_backup(observed: &Observed) -> Option<&String> {
     let files = observed.config.as_ref().map_or(0, |files| files.len());
     let is_new = observed.status.cluster_id.is_none() && files <= 1;
@@ -67,7 +67,7 @@ pub(super) fn needs_seeds(plan: &Plan, observed: &Observed) -> bool {
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
 }
 
-/// Reports a cluster whose members have never answered as starting, not as having lost its quorum, unless data is lost.
+/// Makes `plan` report a first start instead of a lost quorum, if no member has ever answered and no data is lost.
 pub(super) fn report_bootstrap(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
     let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
     if !is_silent || !observed.status.is_awaiting_first_members() {
@@ -83,7 +83,7 @@ fn wait_for_initial_members(desired: &Desired, observed: &Observed, wanted: u32)
     Waiting::FirstMembers { answering, wanted, trouble: first_pod_problem(desired, observed) }
 }
 
-/// Finishes a bootstrap that an earlier release has started, in which the members create their own data directories.
+/// Finishes a bootstrap that an earlier operator release began, in which members create their own data directories.
 fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) -> Plan {
     let ids: BTreeMap<u32, u64> =
         (0..first).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
@@ -95,7 +95,7 @@ fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) ->
     }
 }
 
-/// The number of first members, if an earlier release has already configured or started them.
+/// Returns the number of initial members that an earlier operator release has configured or started, if any.
 fn unseeded_member_count(desired: &Desired, observed: &Observed) -> Option<u32> {
     let files = observed.config.iter().flat_map(BTreeMap::keys);
     let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
@@ -105,8 +105,8 @@ fn unseeded_member_count(desired: &Desired, observed: &Observed) -> Option<u32> 
     (count > 0).then_some(count.min(MAX_CLUSTER_SIZE))
 }
 
-/// Makes the kubelet replace the configuration file with which a single member bootstrapped without a seed pod. With
-/// that file, the member would bootstrap again on an empty volume.
+/// Makes the kubelet refresh the configuration file of a single member that bootstrapped without a seed pod. The old
+/// file has `initial-cluster-state: new`, so the member would bootstrap again if its volume were emptied.
 pub(super) fn refresh_bootstrap_config(
     desired: &Desired,
     observed: &Observed,

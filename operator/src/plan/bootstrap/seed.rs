@@ -28,8 +28,8 @@ const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// The extra time that seed pods get before a kubelet resync is triggered. A needless resync delays the pod's deletion
-/// by a second.
+/// How much longer than for a member's pod the operator waits before it makes the kubelet resync a seed pod. A needless
+/// resync delays the pod's deletion by a second.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// A pod that is still terminating this long after its grace period is on an unreachable node.
@@ -140,9 +140,9 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Gives up on seed pods that do not start, if the seeded ones are a majority of the desired size. Starting
-    /// unseeded members instead is unsafe: the scheduler could give them the nodes that the seeded volumes are bound
-    /// to.
+    /// Reduces the initial size to the number of seeded volumes, if they are a majority and the other seed pods time
+    /// out. Starting unseeded members instead is unsafe: the scheduler could give them the nodes that the seeded
+    /// volumes are bound to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));

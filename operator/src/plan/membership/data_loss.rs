@@ -115,8 +115,8 @@ pub(in crate::plan) fn detect_data_loss(
     }
 }
 
-/// Whether the cluster has quorum and no member runs a later minor release than this pod. If etcd in the pod then
-/// reports being too old, the cause must be its own data.
+/// Whether the cluster has quorum and no member runs a later minor release of etcd than `pod`. If so, an error in `pod`
+/// that its etcd release is too old must come from the data on its volume, not from the cluster.
 fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberReport| {
@@ -125,7 +125,7 @@ fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
-/// Whether etcd in this pod has started from the data on this PVC. A member that has run before exits on an empty volume.
+/// Whether etcd in `pod` has started from the data on `claim`. On an empty volume, a restarted member would exit.
 pub(in crate::plan) fn started_from_pvc(pod: &PodView, claim: &ClaimView) -> bool {
     // A pending pod can be older than its PVC.
     let since = pod.started.max(pod.created);

@@ -38,8 +38,8 @@ pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) ->
     Some(member.name.clone())
 }
 
-/// Whether the PVC on which the member last responded is terminating, gone or replaced. This can happen before the
-/// status records the PVC, so a serving member whose PVC is missing or unbound also counts.
+/// Whether the PVC on which the member last responded is terminating, gone or replaced. If the status does not record
+/// that PVC yet, it counts as deleted when the member serves although its PVC is missing, terminating or unbound.
 pub(super) fn is_claim_deleted(
     observed: &Observed,
     ordinal: u32,

@@ -56,8 +56,8 @@ pub(in crate::plan) fn is_evacuating(cluster: &Cluster<'_>) -> bool {
     next_to_replace(cluster).is_some()
 }
 
-/// Whether a learner beyond the desired size is needed to replace a member on a deleted PVC. An unresponsive voter may
-/// be such a member too.
+/// Whether the cluster needs a learner beyond the desired size, to replace a member that runs on a deleted PVC. The
+/// count of members to replace includes unresponsive voters, because their PVCs may be deleted too.
 pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let stays = |(ordinal, member): &(u32, &Member)| {
@@ -67,8 +67,8 @@ pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
     is_evacuating(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
-/// Returns the desired state to reach before scaling to 0, if stopping would lose data on a deleted PVC. Its size is
-/// the number of voters with intact PVCs, at least 1. `None` if the cluster can stop now.
+/// Returns an interim desired state if scaling to 0 now would lose data on a deleted PVC, and otherwise `None`. The
+/// size of that state is the number of voters with intact PVCs, but at least 1.
 pub(in crate::plan) fn desired_before_stop(
     desired: &Desired,
     observed: &Observed,
@@ -122,8 +122,8 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// Returns `action`, or the reason for waiting if it would delete a pod and with it a member's deleted PVC. For a pod
-/// that is not running, the restart becomes an in-place image update if the image differs.
+/// Lets `action` pass unless it deletes a pod, and with it the deleted PVC that holds a member's data. Such a restart
+/// becomes a reason for waiting, or an in-place image update if the pod is not running and its image is outdated.
 pub(in crate::plan) fn guard_deleted_claim(
     desired: &Desired,
     observed: &Observed,

@@ -36,8 +36,8 @@ pub(in crate::plan) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
     is_guest && healthy.count() < quorum(cluster.gate.voter_count() + 1)
 }
 
-/// Removes the next external member that is approved for removal: unhealthy ones first, the leader last. A healthy one
-/// waits until the managed voters are healthy and, if all external members leave, at the desired size.
+/// Removes the next external member that the user approved for removal: unhealthy ones first, the leader last. A
+/// healthy one stays until the managed voters are healthy. If all are to leave, it also waits for resizing to end.
 pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
@@ -72,16 +72,16 @@ pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcom
     RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
 }
 
-/// Returns the reason for waiting if scaling to 0 would leave the data with fewer external voters than there are
-/// managed ones.
+/// Returns the reason for waiting if `spec.size` is 0 and the external voters, which would then hold the only copies of
+/// the data, are fewer than the managed voters.
 pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
     is_too_few.then_some(Waiting::OthersTooFew { others, ours })
 }
 
-/// Whether the external members were bootstrapped again, for example without their volumes. The cluster ID does not
-/// show this: the same flags give the same ID.
+/// Whether the external members have bootstrapped a new cluster, for example after losing their volumes. The cluster ID
+/// does not reveal this, because etcd derives the same ID from the same flags.
 pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[Member]) -> bool {
     let ours = observed.reports.values().flatten();
     let unknown = ours.filter(|it| members.iter().all(|member| member.id != it.member_id));
@@ -92,8 +92,8 @@ pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[M
     !observed.others.urls.is_empty() && ahead.next().is_some()
 }
 
-/// Returns the condition that a version change waits for while external members run another minor release. Members on
-/// the later release would keep those on the earlier one from restarting.
+/// Returns what a version change waits for, if an external member runs another minor release than the spec names. While
+/// members run the later release, members on the earlier release could not restart.
 pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let target = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
@@ -127,8 +127,8 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the advice that replaces a quorum recovery while the external members of a joined cluster may still be
-/// serving. A recovery would shut them down once the two sides reconnect.
+/// Returns advice to repair the network instead of recovering quorum, while the external members of a joined cluster
+/// may still be serving. After a recovery, they would shut down as soon as they reached the managed members again.
 pub(in crate::plan) fn partition_advice(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -46,8 +46,8 @@ pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<
     Some(format!("it is an external member; if it is permanently gone, remove it: {command}"))
 }
 
-/// Returns the names of the external voters in the status and the annotation that removes them, unless it already names
-/// them all. The new value replaces the current one, so it repeats the members named there.
+/// Returns the names of the external voters that are not yet approved for removal, if any, and the approving
+/// annotation. The annotation lists every external voter in the status, because its value replaces the current one.
 pub(in crate::plan) fn voter_removal_approval(
     identity: &ClusterIdentity,
     observed: &Observed,

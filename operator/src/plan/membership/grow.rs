@@ -25,8 +25,8 @@ const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed fr
 
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
-/// A learner older than this is promoted without waiting for a second one. etcd's own rule (voters connected for 5 s)
-/// does not explain rejecting the second for so long.
+/// How long the promotion of a learner waits for a second learner to be added. etcd accepts a new member once the
+/// voters have been connected for 5 s, so a rejection that lasts this long has another cause.
 const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that is ready, removes one that is late or not needed, or returns the reason for waiting.
@@ -90,8 +90,8 @@ fn try_promote(
     }
 }
 
-/// Time after which the leader's dial to a peer times out. Until then, an incoming connection alone makes the peer
-/// appear reachable.
+/// How long the leader's dial to a peer takes to time out. Until then, the leader reports the peer as reachable even if
+/// only the peer's connection to the leader works.
 const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Returns why the leader may be unable to reach the learner. etcd would promote a learner whose connections work only
@@ -119,8 +119,8 @@ fn unreachable_reason(
         .then(|| format!("waiting to confirm that the leader can reach the learner at {url}"))
 }
 
-/// Whether the learner has exceeded `LEARNER_TIMEOUT`, measured from its last progress because its pod may be missing
-/// or recreated. A learner that is receiving a snapshot or waiting for a node is exempt: it would only start over.
+/// Whether the learner has made no progress for `LEARNER_TIMEOUT`. The pod's age is only a fallback, because pods get
+/// recreated. A learner that is receiving a snapshot or waiting for a node is exempt: it would only start over.
 fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
@@ -169,8 +169,8 @@ fn promote_unresponsive(cluster: &Cluster<'_>, ordinal: u32, member: &Member) ->
     })
 }
 
-/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. Members that
-/// start together wait for each other's names.
+/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. Two learners that
+/// started at the same time would each wait for the other's name.
 fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);

@@ -37,8 +37,8 @@ pub(in crate::plan) fn update_next_url(cluster: &Cluster<'_>) -> RuleOutcome {
     RuleOutcome::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure })
 }
 
-/// Reports a rollout in progress while peer URLs still differ from the spec. Between the two rounds of restarts, all
-/// pods already match their template.
+/// Reports a rollout in progress while peer URLs still differ from the spec. The URLs change between two rounds of
+/// restarts, when all pods match their template, so the rollout would otherwise look complete.
 pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
     let Some((next, _)) =
         members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty())

@@ -64,8 +64,8 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
-/// Restarts a pod that can never run its member. Either its PVC was deleted before the pod ran, or the member has not
-/// started yet and the pod mounts the previous member's volume or predates the configuration file.
+/// Restarts a pod that can never run its member. That is so if the pod's PVC was deleted before the pod ran. For a
+/// member that has not started yet, it is also so if the pod has the previous member's volume or no configuration file.
 pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
@@ -99,8 +99,9 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
     restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }
 
-/// Whether a pod waits for a volume that it will never get. The StatefulSet controller does not look for the
-/// volumes of pods that exist. A member that answers is running, even if its kubelet has not reported that yet.
+/// Whether a stuck pod waits for a volume that it will never get, because its PVC is missing or was recreated too late.
+/// A member that responds never counts: it is running, even if its kubelet has not reported that yet. The StatefulSet
+/// controller does not provide volumes for pods that already exist.
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck(pod, now));
     let claim = observed.claims.get(&ordinal);

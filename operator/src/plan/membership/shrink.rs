@@ -107,8 +107,8 @@ fn would_lose_needed_copy(cluster: &Cluster<'_>) -> bool {
     cluster.gate.healthy_count() <= size
 }
 
-/// A PVC that is at most this much older than a pod was created for that pod. The StatefulSet controller creates it
-/// just before the pod, or later if it goes missing.
+/// A PVC that is at most this much older than a pod was created for that pod. The StatefulSet controller creates a PVC
+/// just before its pod, or later if the PVC goes missing.
 const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Whether a PVC was created for a pod that has never run. Its volume is empty, and the StatefulSet controller would
@@ -119,11 +119,11 @@ fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     for_it && !pod.has_run() && !pod.terminating
 }
 
-/// Deletes the PVC of a removed member.
+/// Deletes the PVC of a removed member. When it does so depends on the PVC's ordinal.
 ///
-/// Above the highest member's ordinal, the StatefulSet deletes the pod first. In a gap between members it keeps the
-/// pod, which releases the volume when a member is added there. A gap beyond the desired size is left until the pods
-/// above it are deleted.
+/// Above the highest member, it waits until the StatefulSet deletes the pod. At an unused ordinal between members, it
+/// does not wait: the pod stays, and releases the volume when a member is added there. If that unused ordinal is beyond
+/// the desired size, the PVC stays until the pods above it are deleted.
 pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(keep) = recover::retain_leftover_volume(cluster) {
         return RuleOutcome::Act(keep);

@@ -5,8 +5,8 @@
 use super::external_removal;
 use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
-/// Adds a learner at the lowest free ordinal. Above the highest member, it first waits until the previous pod and PVC
-/// are gone. In a gap between members, the old PVC is deleted when the pod restarts.
+/// Adds a learner at the lowest free ordinal. If that is above the highest member, it first waits until the ordinal's
+/// previous pod and PVC are gone. If it is between members, it does not wait: the old PVC goes when the pod restarts.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(waiting) = wait_for_down_voter(cluster) {
         return RuleOutcome::Wait(waiting);
@@ -68,7 +68,7 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
 }
 
 /// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
-/// repair or remove it. A voter that only the operator cannot reach blocks nothing.
+/// repair or remove the voter. A voter that is unreachable for the operator, but not for its peers, does not count.
 fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =

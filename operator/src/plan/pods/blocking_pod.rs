@@ -22,8 +22,8 @@ pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Act
     blocking_pod_action(cluster.observed, &cluster.members.keys().copied().collect())
 }
 
-/// Restarts the blocking pod while the membership is unknown, which that pod may have caused. Every ordinal with a
-/// configuration file counts as a member.
+/// Restarts the pod that blocks the creation of a member's pod, which may be why the cluster has no quorum. The
+/// membership is unknown, so every ordinal with a configuration file counts as a member.
 pub(in crate::plan) fn restart_without_quorum(
     desired: &Desired,
     observed: &Observed,

@@ -53,7 +53,7 @@ pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> 
     Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
 }
 
-/// Whether the kubelet may be backing off from a pod whose PVC, the one of this ordinal, is bound by now.
+/// Whether `pod` seems stuck in the kubelet's volume back-off, although the PVC of `ordinal` is now bound.
 pub(in crate::plan) fn needs_resync(
     observed: &Observed,
     ordinal: u32,

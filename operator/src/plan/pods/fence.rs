@@ -35,7 +35,7 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
     files
 }
 
-/// Keeps the fence in a regenerated configuration file while there is no quorum. Adds no new fence.
+/// Returns `updated`, with a fence if the `live` file has one that the user still requests. Used without quorum.
 pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,
@@ -130,8 +130,8 @@ fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Resu
     cluster.gate.check_stop(member.id).map_err(|refusal| refusal.to_string())
 }
 
-/// Whether etcd has finished starting in the pod. A fenced container also runs briefly each time the kubelet restarts
-/// it.
+/// Whether etcd has finished starting in the pod. A running container does not prove that, because a fenced member's
+/// container runs briefly each time the kubelet restarts it.
 fn is_serving(observed: &Observed, ordinal: u32) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running && !pod.terminating);
     pod.is_some_and(|pod| pod.joined || observed.report_by_ordinal(ordinal).is_some())

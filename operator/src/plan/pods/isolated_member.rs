@@ -39,8 +39,8 @@ pub(in crate::plan) fn restart_isolated_voter(
     restart::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
-/// Restarts one isolated voter when a majority is running but has no leader. A restarted member reconnects to all
-/// peers, so the next restart waits for the effect.
+/// Restarts one isolated voter when a majority is running but has no leader. One restart may be enough, because the
+/// member reconnects to all peers, so no voter is restarted until every pod has run for the isolation timeout.
 pub(in crate::plan) fn restart_without_quorum(
     desired: &Desired,
     observed: &Observed,

@@ -75,8 +75,8 @@ fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u3
         && !deleted_claim::loses_data_with_pod(desired, observed, ordinal)
 }
 
-/// Whether recreating the pod would change anything. While the live template is kept, that is only so if the pod has
-/// another template or configuration, or the user requested a restart.
+/// Whether recreating `pod` would change anything. While the StatefulSet keeps its template, that is true only if the
+/// pod's template or configuration is outdated, or if the user requested a restart.
 fn would_restart_help(
     desired: &Desired,
     observed: &Observed,
@@ -89,7 +89,7 @@ fn would_restart_help(
         || !effective_spec::keeps_template(desired, observed, now)
 }
 
-/// Restarts a broken member with the effective template, which need not be the one that the spec asks for.
+/// Restarts a broken member from the StatefulSet's template, even if spec edits are still held back from it.
 fn restart_with_effective_template(
     desired: &Desired,
     observed: &Observed,
@@ -188,8 +188,8 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
-/// Returns the condition that a rollout waits for, if other clusters get a new operator release first or external
-/// members block a version change.
+/// Returns what a rollout waits for, if anything: either other clusters are ahead in the queue for a new operator
+/// release, or external members block a change of the etcd version.
 fn release_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
@@ -225,8 +225,8 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
             .is_some_and(|since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT)
 }
 
-/// Returns the condition to wait for if a restarted member could not start because all members already run a later
-/// minor version than the spec. The spec was validated against the status, which may predate the last member's upgrade.
+/// Returns what a rollout waits for if all members run a later minor version than the spec, so a restarted one would
+/// fail. Validation can miss this, because it uses the status, which may predate the last member's upgrade.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -248,8 +248,8 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
     ))
 }
 
-/// Returns the condition to wait for if Kubernetes rejects the operator's writes before a minor upgrade. PVCs must
-/// record the new etcd version, because a cluster that adopts them relies on it.
+/// Returns what a minor upgrade waits for if Kubernetes rejects the operator's writes. The operator must be able to
+/// record the new etcd version on the PVCs, because a cluster that adopts them relies on that record.
 fn version_record_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();

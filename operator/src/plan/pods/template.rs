@@ -10,7 +10,7 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
     !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked)
 }
 
-/// Whether the StatefulSet controller would create this pod from another template now.
+/// Whether `pod` has another template than the one from which the StatefulSet controller would recreate it now.
 pub(in crate::plan) fn predates_template(observed: &Observed, pod: &PodView) -> bool {
     let set = synced_stateful_set(observed);
     set.is_some_and(|set| set.template != pod.template)

@@ -36,8 +36,8 @@ pub(in crate::plan) struct Advice {
     pub(in crate::plan) approvals: Vec<Approval>,
 }
 
-/// Returns the advice for a cluster without quorum. `approval` is the annotation value that would approve a recovery
-/// now, if one may start.
+/// Returns the advice for a cluster without quorum. `approval` is the annotation value with which the user can approve
+/// a recovery, or `None` if no recovery may start yet.
 pub(in crate::plan) fn quorum_loss_advice(
     desired: &Desired,
     observed: &Observed,
@@ -165,8 +165,8 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     ))
 }
 
-/// The advice while a voter that does not answer may still have the data. An external member counts until the user has
-/// named it in the `remove-members` annotation.
+/// Returns advice to bring back an unresponsive voter that may still have the data, or `None` if there is no such
+/// voter. An external voter qualifies until the user names it in the `remove-members` annotation.
 fn unresponsive_voter_advice(
     identity: &ClusterIdentity,
     observed: &Observed,
@@ -248,7 +248,7 @@ fn advice_without_survivor(
     Advice { message, approvals: restore.into_iter().collect() }
 }
 
-/// Whether the status still has only what the bootstrap recorded.
+/// Whether no member has ever responded: the status has neither a version nor a `lastSeen` time for any of them.
 fn has_never_served(observed: &Observed) -> bool {
     observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
 }
@@ -304,7 +304,7 @@ fn stored_revision(observed: &Observed) -> Option<i64> {
     RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store()
 }
 
-/// Returns the revisions of the current history that the backup store is known to have, without reading the store.
+/// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
 fn copies_in_store(observed: &Observed) -> DataCopies {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
@@ -333,13 +333,13 @@ fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approva
     Some(restore_request_for(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
 }
 
-/// Returns a `restore` annotation limited to this outage, so that applying it late does not roll back a cluster that
-/// serves again.
+/// Returns a `restore` annotation for `target` that is valid only during the current outage. A user who applies it late
+/// therefore cannot roll back a cluster that serves again.
 fn restore_request_for(target: &str, observed: &Observed, now: Timestamp) -> Approval {
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 
-/// Returns a `restore` annotation limited to the outage that had begun by the time `outage`.
+/// Returns a `restore` annotation for `target` that is valid only for the outage in progress at the time `outage`.
 pub(in crate::plan) fn outage_restore_request(
     target: &str,
     observed: &Observed,

@@ -1,9 +1,9 @@
 //! Recovers from permanent quorum loss by restarting one survivor with `force-new-cluster`, on the user's approval.
 //!
 //! Invariants: nothing happens without a valid approval (see `approval.rs`). `force-new-cluster` is used exactly once,
-//! because a later start with it would remove healthy members. The survivor's member name marks a start with the flag,
-//! so etcd's member list shows whether the running process has it, and no member is added until it does not. The other
-//! members' volumes are retained first: they may hold writes that the survivor lacks.
+//! because a later start with it would remove healthy members. While it runs with the flag, the survivor has a special
+//! recovery name, and no member is added as long as etcd's member list shows that name. The other members' volumes are
+//! retained first: they may hold writes that the survivor lacks.
 //!
 //! Each stage is derived from the observed state:
 //! 1. No quorum, a survivor and a valid approval: the configuration lists only the survivor, with `force-new-cluster`.
@@ -44,7 +44,7 @@ use crate::{
 /// within two seconds.
 const ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// A survivor that has run this long without serving read its configuration before `force-new-cluster` was added.
+/// If a survivor runs this long without serving, it started before `force-new-cluster` was in its configuration.
 const SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
@@ -112,7 +112,8 @@ pub(in crate::plan) fn plan(
     }
 }
 
-/// Plans stage 2 of a recovery in progress. `None` if there is none, or if it has failed and its approval is used up.
+/// Continues a recovery whose survivor is configured with `force-new-cluster`. Returns `None` if no member is
+/// configured that way, or if the survivor has lost its data and the status has used up the approval.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = configured_survivor(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
@@ -133,7 +134,7 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     Some(plan)
 }
 
-/// Stage 1: configures only the survivor, with `force-new-cluster`.
+/// Starts a recovery: plans a configuration that lists only the survivor, with `force-new-cluster`.
 fn plan_forced_start(
     desired: &Desired,
     observed: &Observed,
@@ -158,13 +159,13 @@ fn plan_forced_start(
     }
 }
 
-/// Returns the UID of the survivor's pod from before `force-new-cluster` was configured, if the file records it.
+/// Returns the UID of the pod that the survivor had before the recovery, if its configuration file records it.
 fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.find_map(|file| member_config::previous_pod_uid(file))
 }
 
-/// Stage 2: restarts the survivor if its process was started without `force-new-cluster`.
+/// Restarts the survivor if its process was started without `force-new-cluster`.
 fn restart_with_force_flag(
     observed: &Observed,
     ordinal: u32,
@@ -187,8 +188,8 @@ fn restart_with_force_flag(
     restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
 }
 
-/// Restarts a pod that still runs a member from before the recovery. Such members could regain a majority of the old
-/// cluster and accept writes that would be lost. The new pod has no configuration until its member is added again.
+/// Restarts a pod, other than the survivor's, that still runs a member of the old cluster. Such members could regain a
+/// majority and accept writes that would be lost. The new pod has no configuration until its member is added again.
 fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
@@ -199,7 +200,7 @@ fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
     restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
 }
 
-/// Stage 3, first half: waits until the status counts the recovery, so that the approval cannot be used twice.
+/// Waits until `status.recoveries` counts the running recovery, so that its approval cannot be used twice.
 pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = force_started_member(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
@@ -217,7 +218,7 @@ fn force_started_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     })
 }
 
-/// Stage 3, second half: restarts the survivor without `force-new-cluster`.
+/// Ends a recovery by restarting the survivor without `force-new-cluster`.
 pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let Some((ordinal, id, _)) = force_started_member(cluster) else { return RuleOutcome::Settled };
     let member = cluster.desired.identity.member(ordinal);
@@ -251,8 +252,8 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     }
 }
 
-/// Makes the kubelet replace the file with `force-new-cluster` in a pod that cannot be restarted. If its container crashed, that
-/// file would remove the members that have joined since.
+/// Makes the kubelet refresh the configuration file of a survivor whose pod cannot be restarted. The old file has
+/// `force-new-cluster`, so a container crash would remove the members that have joined since the recovery.
 pub(in crate::plan) fn refresh_forced_config(
     desired: &Desired,
     observed: &Observed,
@@ -300,8 +301,8 @@ pub(in crate::plan) fn retain_deleted_volume(
     Some(retain_volume(*ordinal, claim))
 }
 
-/// Retains the volumes left by a recovery under the first operator release, which retained none, unless they are
-/// already being deleted.
+/// Retains the next volume of a member that a recovery dropped, unless its PVC is already being deleted. This is for
+/// recoveries begun by the first operator release, which did not retain volumes.
 pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {

@@ -105,7 +105,8 @@ fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
         && !observed.membership.is_quorum_confirmed()
 }
 
-/// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
+/// Stops all members. If the restored member failed to start, also puts the old configuration back, so that the user
+/// can still withdraw the restore.
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     let is_retry = awaits_restored_member(desired, observed);
     let config = Some(recover::config_from_status(desired, observed))
@@ -149,7 +150,7 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
     })
 }
 
-/// Returns the source of the restore once the members may be stopped for it.
+/// Returns the source of the restore if the members may be stopped: the pre-restore backup is done and nothing blocks.
 pub(in crate::plan) fn approved_source<'a>(
     desired: &Desired,
     observed: &'a Observed,
@@ -162,8 +163,8 @@ pub(in crate::plan) fn approved_source<'a>(
     (is_for_this && may).then_some(source)
 }
 
-/// Returns why the restore cannot proceed, if anything blocks it. Some checks apply only while members run, because
-/// restarting stopped members would not help.
+/// Returns why the restore cannot proceed, if anything blocks it. Some checks apply only while members run: once the
+/// members have stopped, failing those checks would only start them again, which would not help.
 fn blocking_reason(
     desired: &Desired,
     observed: &Observed,
@@ -249,8 +250,8 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Describes a remaining pod that blocks the restore. Pods stuck terminating on a lost node are ignored if they are no
-/// majority and do not include member 0, whose volume receives the backup.
+/// Describes a pod that must be gone before the restore can proceed. Terminating pods, which may be on a lost node, do
+/// not block it if fewer than a quorum of pods remain. Member 0's pod always does, as its volume receives the backup.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum(voters.count());

@@ -1,4 +1,4 @@
-//! An in-place restore whose only member loses its data before the status has the new cluster ID.
+//! Handles an in-place restore whose only member loses its data before the status has the new cluster ID.
 //!
 //! The member may have served clients while the operator was down. Restoring again would roll back their writes without notice,
 //! so it needs a new request. That request names the creation time of the member's pod, and therefore counts only once.
@@ -104,8 +104,8 @@ fn has_new_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == request_timestamp(observed, pod)
 }
 
-/// Returns the timestamp that a new request must name: the pod's creation time, but not before the outage began. If the
-/// operator's clock is ahead, the request would otherwise be rejected as one for an earlier outage.
+/// Returns the timestamp that a new restore request must name: the later of the pod's creation and the outage's start.
+/// If the operator's clock is ahead, a request with the creation time would seem to be for an earlier outage.
 fn request_timestamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -80,8 +80,8 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
 }
 
-/// Records the ID of a new cluster once its PVC has the restored data. No member exists before that, so a volume that is lost
-/// while the operator is down is reported as lost, and the backup is not restored over writes that clients have seen.
+/// Records the ID of a new cluster once its PVC has the restored data, before any member starts. If the volume is then
+/// lost while the operator is down, the loss is reported, and no second restore silently drops writes that clients saw.
 fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let backup =
         bootstrap::restored_backup(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
@@ -187,7 +187,7 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
     }
 }
 
-/// Whether the PVC is marked as holding `backup`, restored in place of the cluster that `replaces` identifies.
+/// Whether `claim` is marked as restored from `backup`, in place of the cluster with the ID `replaces`.
 pub(super) fn has_restored_backup(
     claim: &ClaimView,
     backup: &String,

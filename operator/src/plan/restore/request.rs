@@ -23,8 +23,8 @@ const BLOCKED_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// hour, and a paused cluster.
 const PENDING_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
-/// The tolerance when comparing outage start times. The operator first recommends a restore before the status records
-/// the outage.
+/// How far the outage start in a restore request may differ from the one in the status. They can differ because the
+/// operator may recommend the request before the status records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// Returns `status.restore` if it refers to the current restore request.

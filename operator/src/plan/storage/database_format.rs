@@ -12,7 +12,7 @@ pub(in crate::plan) fn describe_format_wait(to: EtcdVersion) -> String {
     format!("every database has the format of {}.{}", to.major, to.minor)
 }
 
-/// Returns the format of a database that is too new for `version` to start on, if any.
+/// Returns the storage format of a member's database, if any database is too new for etcd `version` to start on.
 pub(in crate::plan) fn incompatible_format(
     observed: &Observed,
     version: EtcdVersion,

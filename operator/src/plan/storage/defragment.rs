@@ -24,8 +24,8 @@ use crate::{
 /// pay off.
 const MIN_FREE_BYTES: i64 = 100 << 20;
 const MIN_FREE_PERCENT: i64 = 45;
-/// From this percentage of the quota on, less free space justifies defragmentation, because etcd counts free pages
-/// against the quota.
+/// A database that has reached this percentage of its quota is defragmented even for a smaller gain, because etcd
+/// counts free pages against the quota.
 const NEAR_QUOTA_PERCENT: i64 = 80;
 const MIN_FREE_PERCENT_NEAR_QUOTA: i64 = 10;
 /// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
@@ -133,8 +133,8 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
     capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
 }
 
-/// Returns the member ID of a `NOSPACE` alarm that is still raised although every database fits the quota. An
-/// unreachable member counts as full.
+/// Returns the member ID in a `NOSPACE` alarm that is still raised although every database fits the quota. Returns
+/// `None` while a member is unreachable, because its database may be full.
 fn stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
     let (observed, quota) = (cluster.observed, cluster.desired.options.quota_bytes());
     let mut reports = observed.reports.values().flatten();

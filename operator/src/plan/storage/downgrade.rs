@@ -62,8 +62,9 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     })
 }
 
-/// Whether all databases are converted, so that members may restart on the earlier release. Once the pod template has
-/// that release, an unresponsive member is assumed to be restarting. With one or two members, that also loses quorum.
+/// Whether all databases are converted, so that members may restart on the earlier release. Every member must respond
+/// until the pod template has that release. After that, a silent member, or a lost quorum with one or two members, is
+/// taken for a restart.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {

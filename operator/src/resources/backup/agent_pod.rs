@@ -91,8 +91,8 @@ pub struct BackupPodInputs<'a> {
     pub more: Vec<String>,
 }
 
-/// Returns the pod name for a backup attempt. The suffix avoids a clash with the members of a cluster that has the
-/// backup's name.
+/// Returns the pod name for a backup attempt. Without the `-backup` suffix, it could be the name of a member of a
+/// cluster that is named like the backup.
 #[must_use]
 pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}-backup")
@@ -244,8 +244,8 @@ fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value 
 /// The resource requests of the temporary etcd that serves a copied data directory.
 const COPY_READER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. A dead
-/// proxy keeps it from dialing the members named in that WAL, which may still be running.
+/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. Its proxy
+/// variables name a closed port, so that it cannot dial the members in that WAL, which may still be running.
 fn copy_reader_container(desired: &Desired, size: Option<i64>) -> Value {
     let (clients, peers) = (COPY_READER_PORT, COPY_READER_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));

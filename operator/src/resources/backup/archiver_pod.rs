@@ -103,8 +103,8 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     Some(pod)
 }
 
-/// Returns the pod's labels, and removes the readiness gate from `spec` if no Service can select them. A running pod
-/// that is never ready fires the `KubePodNotReady` alert.
+/// Returns the archiver pod's labels. If no Service for the members can select those labels, also removes the readiness
+/// gate from `spec`, because a running pod that is never ready fires the `KubePodNotReady` alert.
 fn choose_labels(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
@@ -119,8 +119,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
     agent_labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
 }
 
-/// Returns the pod with the labels of a backup pod added, for admission policies that require them. A Service may then
-/// select it, so it never becomes ready. Returns `None` if it already has them.
+/// Adds the labels of a backup pod to the archiver `pod`, for admission policies that require them, or returns `None`
+/// if it has them all. A Service could select these labels, so a readiness gate keeps the pod from becoming ready.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels = template::labels_alongside_members(&desired.pod_template, own, &identity.labels());

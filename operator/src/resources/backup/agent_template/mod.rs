@@ -69,8 +69,8 @@ pub(super) fn labels_alongside_members(
     beside
 }
 
-/// Returns a function that counts the selectors in the members' affinity and spread constraints that match a set of
-/// labels.
+/// Returns a function that takes a pod's labels and counts how many selectors match them. The selectors are those of
+/// the affinity and topology spread constraints in `template`.
 fn selector_match_counter(
     template: &PodTemplate,
     member: &Labels,
@@ -81,8 +81,8 @@ fn selector_match_counter(
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
-/// Returns the labels for a pod that may become ready, without any that a user's Service could select members by.
-/// Returns `None` if the members' anti-affinity would then keep the pod off their nodes.
+/// Returns the labels for an agent pod that may become ready. They omit every label by which a user's Service could
+/// select members. Returns `None` if the members' anti-affinity would keep a pod with these labels off their nodes.
 pub(super) fn labels_for_ready_pod(
     template: &PodTemplate,
     own: Labels,
@@ -200,8 +200,8 @@ pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
     json!({"requests": requested.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
-/// Returns the pod without the default CPU and memory requests that members do not have, so that the namespace's own
-/// defaults apply. Returns `None` if there are none.
+/// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
+/// Returns `None` if `members` specifies both CPU and memory, because the pod then has no default requests.
 pub(crate) fn without_default_requests(
     pod: &Value,
     members: &ResourceRequirements,
