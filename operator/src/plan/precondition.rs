@@ -23,7 +23,7 @@ pub enum Precondition {
     OthersAnswer(u32),
     /// The PVC of the member with this ordinal is not being deleted.
     KeepsVolume(u32),
-    /// The member with this ordinal still has no PVC, or still has the observed PVC with no volume assigned.
+    /// The PVC of the member with this ordinal is missing or terminating, or is the observed one and has no volume.
     LacksClaim(u32),
     /// The named node accepts new pods.
     IsOpen(String),
