@@ -37,8 +37,8 @@ pub(crate) struct RevisionGap {
 /// The etcd revisions that can be recovered from the backup store or from surviving volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RestorableRevisions {
-    /// The restorable ranges in ascending order. Each starts at a snapshot and ends at the end of the log or at its
-    /// next gap.
+    /// The restorable ranges, in ascending order. Each runs from a snapshot to the next gap in the log, or to the end
+    /// of the log.
     pub(crate) ranges: Vec<RangeInclusive<i64>>,
     known: Option<i64>,
     on_volume: Option<i64>,
@@ -70,7 +70,8 @@ impl RestorableRevisions {
         self.ranges.last().map(|range| *range.end())
     }
 
-    /// The highest reachable revision. A volume wins a tie, because recovering from it is faster and keeps the cluster ID.
+    /// Returns the highest recoverable revision and its location. If a volume and the store both have it, the volume is
+    /// preferred, because recovering from a volume is faster and keeps the cluster ID.
     pub(crate) fn highest_revision(&self) -> Option<(i64, RecoverySource)> {
         match self.highest_in_store() > self.on_volume {
             true => Some((self.highest_in_store()?, RecoverySource::Store)),
@@ -78,7 +79,7 @@ impl RestorableRevisions {
         }
     }
 
-    /// Returns the gap that keeps the store from restoring its latest recorded revision.
+    /// Returns the gap between the store's highest restorable revision and its highest recorded one, if they differ.
     pub(crate) fn final_gap(&self) -> Option<RevisionGap> {
         let restorable = self.highest_in_store();
         self.known

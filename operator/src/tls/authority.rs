@@ -132,14 +132,14 @@ impl RotatingCa {
         Ok(None)
     }
 
-    /// Whether a legacy Ed25519 CA can be replaced early, because its successor has a supported key and all clients
-    /// trust it.
+    /// Whether the current CA can be replaced before it is due. That requires that it is a legacy Ed25519 CA, that the
+    /// next CA is not, and that all clients trust the next CA.
     fn can_rotate_early(&self, now: Timestamp) -> Result<bool, TlsError> {
         let is_better = self.current.is_legacy_ed25519_ca() && !self.next.is_legacy_ed25519_ca();
         Ok(is_better && self.is_next_ca_trusted(now)?)
     }
 
-    /// Returns when the legacy Ed25519 CA will be replaced, or `None` if the current CA is not one.
+    /// Returns when the current CA will be replaced if it is a legacy Ed25519 CA, and `None` otherwise.
     #[must_use]
     pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
         let next = valid_from(&self.next.certificate).ok()?;
@@ -152,8 +152,8 @@ impl RotatingCa {
         Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
-    /// Whether certificates from the previous CA may still be in use after a gradual rotation. After a forced
-    /// replacement, both CAs were created together and this is false.
+    /// Whether the CAs were rotated so recently that certificates from the previous CA may still be in use. False after
+    /// a forced replacement, which creates the current and the next CA at the same time.
     pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
         let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)
@@ -281,8 +281,8 @@ pub(super) fn generate_ca_with_key(
     Ok(CertKeyPair { certificate: params.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 
-/// Generates an ECDSA P-256 key. Randomness comes from libc, so a simulation can seed it, and it is the only thing that
-/// can fail.
+/// Generates an ECDSA P-256 key. The random numbers come from libc, so a simulation can seed them. Fails only if no
+/// random numbers are available.
 fn generate_key() -> Result<KeyPair, TlsError> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
     key.map_err(|_| TlsError::Random(getrandom::Error::UNEXPECTED))

@@ -174,13 +174,13 @@ pub(super) fn valid_from(certificate: &str) -> Result<Timestamp, TlsError> {
 }
 
 /// Whether the certificate has an Ed25519 key. BoringSSL (used by gRPC for Python, C++, Ruby and PHP) does not offer
-/// it, and Netty cannot read it.
+/// Ed25519 in the TLS handshake, and Netty cannot read such keys.
 pub(super) fn has_ed25519_key(certificate: &str) -> bool {
     let is = inspect_leaf(certificate, |it| it.public_key().algorithm.algorithm == OID_SIG_ED25519);
     is.unwrap_or_default()
 }
 
-/// Returns the common name suffix, derived from the public key, that identifies an operator-generated CA.
+/// Returns `-ca-` plus a hash of the public `key`. The common name of every operator-generated CA has this suffix.
 pub(super) fn ca_name_suffix(key: &[u8]) -> String {
     format!("-ca-{}", hex::encode(&Sha1::digest(key)[..4]))
 }

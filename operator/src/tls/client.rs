@@ -55,7 +55,7 @@ impl TlsClient {
         Self::from_server_name(authorities, own, name)
     }
 
-    /// Creates a client that expects the first of `names` that the certificate `server` is valid for.
+    /// Like [`Self::new`], but expects as server name the first of `names` in the SANs of certificate `server`.
     pub fn from_server_certificate(
         authorities: &[String],
         own: Option<&CertKeyPair>,
@@ -89,7 +89,7 @@ impl TlsClient {
         Ok(Self { config: Arc::new(config), name, presented: Arc::default() })
     }
 
-    /// Returns a copy that has not recorded a server certificate yet, for use with a single server.
+    /// Returns a copy for connecting to one server. The copy has not recorded a server certificate yet.
     #[must_use]
     pub fn clone_for_new_server(&self) -> Self {
         Self { presented: Arc::default(), ..self.clone() }

@@ -49,7 +49,7 @@ struct RotationModel {
     signers: ClusterCas,
     /// Each generation of certificates, with the time at which it came into use.
     history: Vec<(Timestamp, ActiveCertificates)>,
-    /// Index into `history` of the Secret files mounted by each member and, last, by the client.
+    /// For each member, the index into `history` of its mounted Secret files. The last element is for the client.
     files: [usize; MEMBERS + 1],
     /// Index into `history` of the CA bundles that each member started with.
     lists: [usize; MEMBERS],

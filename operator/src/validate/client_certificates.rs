@@ -1,4 +1,4 @@
-//! Keeps client certificates required while etcd authenticates any EtcdUser by certificate.
+//! Makes members keep requiring client certificates as long as any EtcdUser authenticates with one.
 //!
 //! Invariants: neither a spec edit nor a newly started operator locks out such a user. A rollout that a previous
 //! operator process started is not reverted.

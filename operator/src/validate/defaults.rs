@@ -1,7 +1,7 @@
 //! Determines the set of defaults that a cluster was created with, and applies it.
 //!
-//! A cluster without the defaults annotation dates from the earliest releases, which used etcd's own defaults. An
-//! object missing from the caches proves nothing, because they may be stale.
+//! A cluster without the defaults annotation dates from the earliest releases, which used etcd's own defaults. The
+//! operator's caches may be stale, so an object that is missing from them may still exist.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
@@ -17,7 +17,8 @@ use crate::{
     },
 };
 
-/// Marks etcd's own defaults on a PVC, where a missing annotation only means that an earlier release created it.
+/// The value of a PVC's defaults annotation if the cluster uses etcd's own defaults. Omitting the annotation would be
+/// ambiguous, because PVCs that earlier releases created do not have it.
 const ETCD_DEFAULTS: &str = "etcd";
 
 /// Fills in the settings that the spec omits, and records the defaults in the PVC annotations.
@@ -36,9 +37,9 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
-/// The largest size that the spec has requested, now or earlier. An earlier size counts only as far as a claim requests
-/// it, because the user may take back an expansion that failed. For claims that an earlier release created, the size in
-/// the StatefulSet's claim template stands in for the annotation.
+/// Returns the largest volume size that the spec has ever requested. Each PVC records the earlier maximum in an
+/// annotation; for PVCs from earlier releases, the StatefulSet's claim template supplies it. That maximum is capped at
+/// the PVC's current request, because the user may revert an expansion that failed.
 fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
@@ -67,7 +68,7 @@ fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) ->
     is_same_version.then_some(image)
 }
 
-/// Reads the cluster's defaults from its StatefulSet, ConfigMap or PVCs. The PVCs remain if the other two are deleted.
+/// Reads the cluster's defaults from its StatefulSet, its ConfigMap or, if both were deleted, its PVCs.
 fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
@@ -92,8 +93,8 @@ fn is_joining(cluster: &EtcdCluster) -> bool {
     wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
-/// Returns the volume size in bytes that the quota can rely on. A new size counts once a volume has reached it. An
-/// earlier, larger size keeps counting, because volumes do not shrink.
+/// Returns the volume size in bytes from which etcd's backend quota is derived. An increased size applies once one
+/// volume has grown to it. After a decrease, the earlier size still applies, because volumes do not shrink.
 fn guaranteed_volume_bytes(desired: &Desired, live: &LiveObjects) -> i128 {
     let requested = quantity::to_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {

@@ -63,8 +63,8 @@ fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
     members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
 }
 
-/// Allows a cluster that already runs without TLS to continue without certificates. Any other cluster must wait for
-/// them.
+/// Checks that the cluster can proceed although its certificates are unavailable. Only a cluster that already runs
+/// without TLS can; any other must wait for its certificates.
 fn check_can_run_without_tls(
     cluster: &EtcdCluster,
     certificates: &Certificates,

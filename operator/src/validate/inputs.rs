@@ -9,7 +9,7 @@ use crate::{
     tls::Certificates,
 };
 
-/// The members' current configuration. It comes from the status until the members themselves have been queried.
+/// The members' current configuration. It is read from the cluster's status until the operator has queried the members.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberSetup {
     /// The Kubernetes cluster domain in the members' DNS names.

@@ -34,7 +34,7 @@ struct RecordedSpec {
     spec: Map<String, Value>,
 }
 
-/// An EtcdCluster with the last valid spec, which may be its current one.
+/// An EtcdCluster with its current spec if that is valid, or else with the last spec that was valid.
 pub(crate) struct LastValidSpec<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
     /// The reason why this spec differs from the one in the EtcdCluster.
@@ -91,9 +91,9 @@ pub(crate) fn resolve_valid_spec<'a>(
     }
 }
 
-/// Rejects spec errors that earlier releases accepted, unless `last_valid_spec` already has them. Without that
-/// exception, an operator upgrade would leave a running cluster with no valid spec, and the operator would stop
-/// repairing it.
+/// Applies the stricter spec checks that earlier releases lacked, ignoring errors that `last_valid_spec` also has.
+/// Otherwise an operator upgrade could leave a running cluster with no valid spec, and the operator would stop
+/// repairing the cluster.
 pub(super) fn check_new_spec_errors(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
@@ -116,7 +116,8 @@ fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
     windows.chain(spec.cipher_suite_conflict()).collect()
 }
 
-/// Returns `earlier` with the encryption recipients of the current spec, unless the spec's errors affect backups.
+/// Returns a copy of `earlier` with the backup encryption recipients of the current spec, `written`. Returns `None` if
+/// errors in `written` affect backups, if `written` does not set encryption, or if the copy would be invalid.
 fn with_current_recipients(
     written: &EtcdClusterSpec,
     earlier: &EtcdCluster,
@@ -129,8 +130,8 @@ fn with_current_recipients(
     validate_without_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups if the invalid spec requests encryption and `earlier` does not, and returns whether it did. The
-/// user may already be writing secrets, and an unencrypted upload cannot be undone.
+/// Suspends backups in `earlier` if only the invalid spec `written` requests encryption, and returns whether it did.
+/// The user may already be writing secrets, and an unencrypted upload cannot be undone.
 fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
@@ -149,7 +150,8 @@ pub(crate) struct SpecForBackups<'a> {
     pub(crate) may_prune: bool,
 }
 
-/// Returns the spec that applies to the cluster's backups. Pruning is off while the retention settings are in doubt.
+/// Returns the spec that applies to the cluster's backups. Pruning is disabled while a spec error affects backups, or
+/// if there is no valid spec.
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
@@ -193,8 +195,8 @@ fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> L
     }
 }
 
-/// Whether the first release's CRD has pruned this object. That CRD also prunes `status.retentionPolicy`, which every
-/// bootstrapped cluster has.
+/// Whether the API server has pruned this object's fields according to the first release's CRD. This is detected by a
+/// missing `status.retentionPolicy`, which that CRD lacks and which every bootstrapped cluster otherwise has.
 fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())

@@ -1,10 +1,10 @@
 //! Validates an EtcdCluster spec and converts it to [`Desired`].
 //!
 //! Covers the checks that a schema cannot express or that an older CRD may have skipped. It reads no cluster state
-//! except the status; `validate/desired_state.rs` adds the rest.
+//! except the status; `validate/desired_state.rs` takes the live objects into account.
 //!
-//! Invariants: later steps never read the raw spec. A version that etcd cannot move to is never rendered; members keep
-//! the running version.
+//! Invariants: later steps never read the raw spec. If etcd cannot upgrade or downgrade to the requested version, the
+//! members keep the running version.
 
 mod client_certificates;
 mod defaults;
@@ -100,7 +100,7 @@ pub enum InvalidSpec {
     Metadata { field: &'static str },
 }
 
-/// Validates an EtcdCluster without looking at its live objects. See `validate/desired_state.rs` for those.
+/// Validates an EtcdCluster without reading the objects that it owns; `validate/desired_state.rs` reads those.
 ///
 /// # Errors
 /// See [`InvalidSpec`]; each error names the field and the allowed values.
@@ -187,7 +187,7 @@ fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired,
     })
 }
 
-/// The etcd version and image that members should run, and why the spec's choice was rejected, if it was.
+/// The etcd version and image that members should run. If the spec's version was rejected, also holds the reason.
 struct VersionChoice {
     version: EtcdVersion,
     version_refused: Option<VersionChangeError>,
@@ -268,8 +268,8 @@ pub(crate) fn image_repository(image: &str) -> &str {
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for the version `runs`. A custom tag or digest is kept, for registries that tag releases
-/// differently, but only if `runs` is the requested version, because the tag determines what runs.
+/// Returns the image for `runs`, the version that members will run. If that is the requested version `target`, a custom
+/// tag or digest in `image` is kept, since registries tag releases differently. Otherwise the tag becomes `v{runs}`.
 fn image_for_version(
     image: &str,
     target: EtcdVersion,

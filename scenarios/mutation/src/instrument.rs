@@ -1,4 +1,4 @@
-//! Draws a random sample of mutants and compiles them into the source, behind the run-time switch.
+//! Draws a random sample of mutants and writes them into the source, so that any one can be activated at run time.
 
 use std::{
     collections::BTreeSet,

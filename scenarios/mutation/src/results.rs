@@ -22,7 +22,7 @@ pub struct Results {
     pub stages: Vec<Stage>,
 }
 
-/// The outcome of one set of commands, for the mutants that earlier stages did not catch.
+/// The results of running one set of commands against the mutants that survived all earlier stages.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Stage {
     pub name: String,

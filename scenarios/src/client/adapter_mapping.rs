@@ -84,8 +84,8 @@ pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Op
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
 
-/// Adjusts an observation for a third-party operator. If the endpoint has no host, uses the best of the pod
-/// `addresses`.
+/// Adjusts an observation for a third-party operator. If `endpoint` has no host, fills in the address of a ready pod
+/// from `addresses`.
 pub(super) fn adapt_observation(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,

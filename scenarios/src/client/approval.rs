@@ -68,8 +68,8 @@ impl User {
     }
 }
 
-/// Extracts `KEY=VALUE` from a `kubectl annotate` command in backticks in a condition message. A quorum recovery takes
-/// precedence over other commands, such as a restore that is listed first.
+/// Extracts `KEY=VALUE` from a `kubectl annotate` command that a condition message quotes in backticks. If there are
+/// several commands, prefers the one that approves a quorum recovery, even if a restore is listed first.
 fn parse_approval(status: &Value) -> Option<ApprovalAnnotation> {
     let conditions = status["conditions"].as_array()?.iter();
     conditions

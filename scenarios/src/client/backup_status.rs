@@ -1,4 +1,4 @@
-//! Reads the status and annotations of EtcdBackups. The invariants in the `chaos` crate check whether they are true.
+//! Reads the status and annotations of EtcdBackups. The invariants in the `chaos` crate verify what these report.
 
 use std::sync::Arc;
 

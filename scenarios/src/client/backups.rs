@@ -1,7 +1,7 @@
 //! Requests backups and restores, and checks their contents.
 //!
-//! Invariants: a marker key is acknowledged before each backup is requested, so a backup without it has lost an
-//! acknowledged write.
+//! Invariants: etcd acknowledges the write of a marker key before each backup is requested, so a backup that lacks the
+//! marker has lost an acknowledged write.
 
 use std::time::Duration;
 
@@ -155,7 +155,7 @@ impl User {
         Ok((status["phase"] != "Completed").then_some(why))
     }
 
-    /// Returns a message if the marker key differs from its value in the latest backup.
+    /// Returns a message if the marker key in etcd differs from its value when the latest backup was requested.
     pub(crate) async fn check_backup_readable(&self) -> UserResult<Option<String>> {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {

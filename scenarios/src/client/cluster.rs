@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 
-/// The quota of a scenario's cluster: the size of its volumes. With a larger one, the cluster would be `Degraded`.
+/// The default etcd backend quota in scenarios. It equals the volume size; a larger quota makes the cluster `Degraded`.
 const DEFAULT_QUOTA_BYTES: i64 = 1 << 30;
 
 /// etcd's default quota, which external clusters have.
@@ -19,7 +19,8 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the database quota follows the volume size. Otherwise it is 1 GiB, or 2 GiB if the scenario needs that.
+    /// Whether the database quota is derived from the volume size. If not, it is 1 GiB, or 2 GiB if the scenario writes
+    /// much data or joins an external cluster.
     pub quota_follows: bool,
 }
 
@@ -69,7 +70,8 @@ pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }
 
-/// Raises the default quota to etcd's if the scenario `writes_much`, or if the cluster joins one that has that quota.
+/// Raises the backend quota in `spec` from the scenario default of 1 GiB to etcd's default of 2 GiB, if `writes_much`
+/// is true or if the cluster joins an external cluster, which uses etcd's default.
 pub(super) fn raise_quota(spec: &mut Value, writes_much: bool) {
     let is_needed = writes_much || spec.pointer("/bootstrap/join").is_some();
     let quota = spec.pointer_mut("/options/quotaBackendBytes");

@@ -58,8 +58,8 @@ impl User {
         self.delete(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
     }
 
-    /// Checks that the EtcdUser can write its own keys only if `admitted`, and never other keys. Returns the mismatch,
-    /// if any.
+    /// Checks that etcd accepts the EtcdUser's write inside its prefix if `admitted` is true and denies it otherwise,
+    /// and that etcd always denies a write outside the prefix. Returns a message if the check fails.
     pub(crate) async fn check_etcd_user_access(
         &self,
         admitted: bool,

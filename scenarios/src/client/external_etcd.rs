@@ -56,8 +56,8 @@ impl User {
         self.approve(cluster).await
     }
 
-    /// Performs the steps that the status advises before setting `annotation`: external members must not restart after
-    /// their removal, and must not run at all after a quorum recovery or a restore.
+    /// Prepares the external members before the user sets `annotation`, as the status advises. Orphans their pods
+    /// before a member removal, so that they do not restart, and deletes them before a quorum recovery or a restore.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
@@ -93,8 +93,8 @@ impl User {
         self.await_external_voters(&cluster.name, size).await
     }
 
-    /// Waits until `status.members` lists the new voters, as the manual asks. Before that, an operator that cannot reach etcd
-    /// has no way to know that stopping its pods would cost other members their majority.
+    /// Waits until `status.members` lists `count` external members as voters, as the manual asks. Until then, an
+    /// operator that cannot reach etcd does not know that stopping its own pods would cost those members their quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
         while started.elapsed() < STATUS_TIMEOUT {

@@ -49,8 +49,8 @@ impl User {
         delete_and_compact(client).await.map_err(|it| etcd_error(&it))
     }
 
-    /// Grows the simulated database to `bytes` without real writes (0 deletes the filler), waiting for restarting
-    /// members. Returns `false` if etcd is not simulated.
+    /// Grows the simulated database to `bytes` without real writes; 0 deletes the filler data. Retries while no member
+    /// accepts writes, as during restarts. Returns `false` if etcd is not simulated.
     async fn set_simulated_filler(&self, cluster: &str, bytes: u64) -> UserResult<bool> {
         let Some(simulated) = self.world.pods() else { return Ok(false) };
         let grow = |pod: &str| simulated.runtime.grow_database(NAMESPACE, pod, bytes);

@@ -52,7 +52,7 @@ impl User {
     }
 }
 
-/// Returns the member's revision from a linearizable read, so it has applied all earlier writes.
+/// Returns the member's revision. The read is linearizable, so the revision includes all earlier writes.
 async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
     let read = await_response(name, client.get("scenarios/barrier", None)).await?;
     read.header().map(|it| it.revision()).ok_or_else(|| format!("{name} returned no revision"))

@@ -43,8 +43,8 @@ impl User {
         Ok(FlattenedObjects::from_objects(&objects, name, uid))
     }
 
-    /// Whether the pod is on a node, and its volume has a data directory with committed entries. Where volumes cannot be
-    /// inspected, only a member that answers counts.
+    /// Whether the pod has etcd data: either its member responds, or the pod is on a node and its volume holds
+    /// committed Raft entries. In worlds where volumes cannot be inspected, only the first condition is checked.
     pub(crate) fn has_data(&self, pod: &ObservedPod) -> bool {
         !self.members_with_data(pod).is_empty()
     }

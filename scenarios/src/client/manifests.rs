@@ -20,7 +20,7 @@ use super::{
 };
 use crate::inputs::{Yaml, placeholder::PlaceholderValues};
 
-/// Placeholder values from earlier observations. They outlive the cluster and its members.
+/// Placeholder values from earlier observations. They stay available after the cluster or its members are gone.
 #[derive(Debug, Default)]
 pub(super) struct PlaceholderHistory {
     uid: Option<String>,
@@ -43,7 +43,7 @@ impl PlaceholderHistory {
 }
 
 impl User {
-    /// Creates the heading's cluster, with `patch` merged into its spec.
+    /// Creates `cluster`, the cluster that the scenario declares, with `patch` merged into its spec.
     pub(crate) async fn create_patched_cluster(
         &self,
         cluster: &Cluster,

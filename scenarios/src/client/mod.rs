@@ -149,7 +149,8 @@ type ObservationWithEndpoint = (Observation, Option<ClientEndpoint>);
 type ClusterAndPods = (Option<status::ClusterWithEndpoint>, Vec<PodWithAddress>);
 
 impl User {
-    /// Observes a cluster and returns its client endpoint too. If `is_first`, external members are included.
+    /// Returns an observation of `cluster` and its client endpoint. `is_first` is true for the scenario's main cluster,
+    /// whose observation includes the external members.
     async fn observe_cluster(
         &self,
         cluster: &str,

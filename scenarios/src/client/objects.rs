@@ -1,5 +1,5 @@
-//! Identifies user-owned objects in the cluster's namespace: kinds whose names can conflict with the operator's
-//! objects, and kinds that restrict admission.
+//! Identifies user-owned objects in the cluster's namespace. Such an object either can have a name that conflicts with
+//! one of the operator's objects, or restricts which pods and PVCs can be created.
 
 use std::{fmt, str::FromStr};
 

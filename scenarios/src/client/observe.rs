@@ -48,7 +48,7 @@ impl User {
 }
 
 impl StoredObjects {
-    /// Whether both hold exactly the same versions of all objects.
+    /// Whether `self` and `other` hold exactly the same versions of all objects.
     fn is_same(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
             let pairs = || ours.iter().zip(theirs);
@@ -118,7 +118,7 @@ impl<T: DeserializeOwned> ParseCache<T> {
 /// The maximum number of entries by which a healthy member may lag.
 const MAX_APPLY_LAG: u64 = 4;
 
-/// Derives what each pod's member would respond from its in-process state.
+/// Returns the status that each pod's member would report if queried, computed from the in-process `snapshots`.
 pub(super) fn member_statuses(
     pods: &[PodWithAddress],
     snapshots: Vec<Option<StatusSnapshot>>,

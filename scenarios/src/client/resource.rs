@@ -107,8 +107,8 @@ impl User {
     }
 }
 
-/// Applies a manifest like `kubectl apply --force`. If it cannot be created either, recreates the previous object, as
-/// kubectl does (`deleteAndCreate` in `patcher.go`).
+/// Applies `manifest` like `kubectl apply --force`: if the update is invalid, deletes the object and creates it anew.
+/// If the creation is invalid too, restores the previous object, as kubectl does (`deleteAndCreate` in `patcher.go`).
 pub(super) async fn force_apply(
     clusters: &Api<DynamicObject>,
     manifest: &DynamicObject,

@@ -16,8 +16,8 @@ const LEASED_KEY: &str = "scenarios/leased";
 const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
 const LEASE_TTL_SECS: i64 = 36_000;
 
-/// The log archiver reports `following` when it lags only a little, and the operator polls it. After this delay, the
-/// status covers the restore target.
+/// How long to wait after recording the restore target before trusting the status. The log archiver reports `following`
+/// even while it lags slightly, and the operator polls it only periodically.
 const STATUS_UPDATE_DELAY: Duration = Duration::from_secs(45);
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
@@ -144,8 +144,8 @@ impl User {
         Ok(())
     }
 
-    /// After a requested restore, checks that the cluster equals the target exactly and returns the first difference.
-    /// Clients must not have written since.
+    /// Checks that the cluster's keys exactly match the restore target, and returns the first difference. Does nothing
+    /// unless a restore was requested. Clients must not have written since the restore.
     pub(crate) async fn check_target_restored(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);

@@ -18,7 +18,7 @@ use super::{
     third_party_tools, user_objects,
 };
 
-/// How often the endpoint is re-read from the status while a read-back is still running.
+/// How often the client endpoint is re-read from the status while the acknowledged writes are being read back.
 const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The objects that remain after a cluster is deleted, each as `Kind/name`.
@@ -143,8 +143,8 @@ impl User {
         }
     }
 
-    /// Tells a simulated world whether no faults are coming, so that it can skip work that only matters under faults.
-    /// The caller turns this off some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
+    /// Lets a simulated world skip work that only matters under faults, while `fault_free` is true. The caller must
+    /// reset it to false some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
     pub(crate) fn set_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(fault_free);

@@ -32,7 +32,7 @@ pub struct Cause {
     pub what: String,
     /// The planner rule that made the offending call or is stuck.
     pub rule: Option<String>,
-    /// The offending call: the planner's action, or the kind of request if no action made it.
+    /// The planner action that made the offending call, or the kind of request if the call came from no action.
     pub call: Option<String>,
 }
 
@@ -88,9 +88,9 @@ fn normalize_message(message: &str) -> String {
 pub(super) struct FailureContext {
     cluster: String,
     calls: Vec<DestructiveCall>,
-    /// The step of the cluster's last plan; `None` if the planner has settled.
+    /// The action or waiting reason of the cluster's last plan, with its rule; `None` if the planner has settled.
     step: Option<PlannerStep>,
-    /// The time spent on each step since the planner settled, the user acted, or a fault began or ended.
+    /// The time spent on each step. It is reset when the planner settles, the user acts, or a fault begins or ends.
     spent: BTreeMap<PlannerStep, Duration>,
     now: Duration,
 }
@@ -151,8 +151,8 @@ impl FailureContext {
     }
 }
 
-/// Parses a destructive call and attributes it to the planner rule whose action makes such requests. Rules that only
-/// ran at the same time are ignored, because they differ between seeds.
+/// Parses the destructive call `text`, and attributes it to the planner rule whose action makes that kind of request.
+/// Other rules that were active at the time are ignored, because they differ between seeds.
 fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();

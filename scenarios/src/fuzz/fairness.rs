@@ -9,8 +9,8 @@ use crate::scenario::{
     state::ScenarioState,
 };
 
-/// Checks that a correct operator can pass the scenario: expectations come after faults are healed, and at most one
-/// member of three or more loses its data at a time.
+/// Checks that a correct operator can pass the scenario. Expectations must come after faults are healed. Only one
+/// member may lose its data at a time, and only in a cluster of three or more.
 ///
 /// # Errors
 ///
@@ -31,8 +31,8 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
 
 /// Whether shrinking `larger` to `smaller` kept the actions that lead to each expected status message or condition.
 ///
-/// The responsible action is unknown, so the cluster size and all actions since the last member-count expectation must
-/// be the same. Otherwise even a correct operator would not report the expected status.
+/// It is unknown which action causes a status. So the cluster size, and all actions since the preceding member-count
+/// expectation, must be unchanged. Otherwise even a correct operator might not report the expected status.
 pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))

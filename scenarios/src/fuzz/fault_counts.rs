@@ -19,7 +19,7 @@ pub struct FaultCounts {
     pub landed: u64,
     /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
     pub missed: u64,
-    /// Faults that were not known to be due when a failure ended the run early. They do not count as missed.
+    /// Faults that may not have been due yet when a failure ended the run early. They do not count as missed.
     pub not_due: u64,
 }
 
@@ -94,7 +94,7 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Marks all instructions up to the given user action as executed by time `at`.
+    /// Records that the user action `action` and all instructions before it had been executed by time `at`.
     fn advance_to_action(&mut self, action: &str, at: Duration) {
         let (done, started) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
@@ -106,8 +106,8 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Counts the injected and missed faults of a finished run. `situations` includes the calls at which the operator
-    /// was killed.
+    /// Counts the injected and missed faults of a finished run. `situations` holds the run's situation counts, which
+    /// show at which calls the operator was killed.
     pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
@@ -147,8 +147,8 @@ impl<'a> FaultLog<'a> {
     }
 }
 
-/// For a fault that kills the operator at a call, consumes one matching entry of `kills` and returns whether there was
-/// one. Returns true for all other faults.
+/// If `scheduled` kills the operator at a call, decrements that call's count in `kills`, or returns false if no such
+/// kill is left. Returns true in all other cases.
 fn take_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let Some(situation) =

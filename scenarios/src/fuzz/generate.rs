@@ -29,7 +29,8 @@ use crate::scenario::{
 
 const SECOND_CLUSTER_PROBABILITY: f64 = 0.15;
 
-/// The probability of heavy client traffic. It takes a fifth of a run's time, and light traffic reveals most data loss.
+/// The probability of heavy client traffic. It is low because such traffic takes a fifth of a run's time, and light
+/// traffic already reveals most data loss.
 const HEAVY_TRAFFIC_PROBABILITY: f64 = 0.25;
 
 /// The probability that the database is pre-filled, so that copying it takes noticeable time.
@@ -130,8 +131,8 @@ fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
     }
 }
 
-/// Generates the steps: the theme's opening, one to three changes under faults, then the theme's own steps. A theme
-/// with its own steps gets at most two changes.
+/// Generates the theme's opening steps, then one to three random changes under faults, then the theme's later steps.
+/// Only a theme with a side activity, which has no step of its own, can get three changes.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
     theme: &Theme,

@@ -22,8 +22,8 @@ type Churn = BTreeMap<String, ChurnCount>;
 
 /// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.
 ///
-/// An object is reported only if the total for its kind is also higher, because the leader, and so the target of a
-/// fault, differs between runs.
+/// An object is reported only if the total for its kind is also higher. The leader differs between runs, so a fault
+/// that targets the leader can move the same creations and deletions to another object.
 #[must_use]
 pub fn churn_above_baseline(
     baseline: &BTreeMap<String, ChurnCount>,

@@ -113,7 +113,7 @@ pub(crate) fn is_result_file(path: &Path) -> bool {
 
 /// Identifies this build: by its commit if `BUILD_COMMIT` was set, and otherwise by its executable.
 pub(crate) fn build_id() -> io::Result<String> {
-    /// The linker puts its build ID near the start, so there is no need to hash the whole file.
+    /// How many leading bytes of the executable are hashed. They include the linker's build ID, which is enough.
     const HASHED_PREFIX_BYTES: u64 = 16 * 1024;
     if option_env!("BUILD_COMMIT").is_some_and(|commit| !commit.is_empty()) {
         return Ok(BUILD_VERSION.clone());

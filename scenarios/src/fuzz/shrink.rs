@@ -149,8 +149,8 @@ impl Shrinker<'_> {
     }
 }
 
-/// Replaces all steps before `step` with one that creates the cluster at the size and version they would leave. Removes
-/// instructions that become invalid.
+/// Replaces all steps before `step` with a single step that creates the cluster with the size and version that it had
+/// after those steps. Removes later instructions that become invalid.
 fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
     let initial_state =
         |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);

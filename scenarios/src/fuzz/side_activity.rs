@@ -94,8 +94,8 @@ pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRn
     }
 }
 
-/// Occasionally pauses the cluster or holds restarts until a step's faults are healed, or requests a restart of all
-/// members.
+/// Occasionally adds one maintenance request to a random step: a pause, a hold on restarts, or a restart of all
+/// members. A pause or hold ends just before the step's faults are healed.
 pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut SmallRng) {
     let (first, last) = match random.random::<f64>() {
         it if it < PAUSE_PROBABILITY => (&PAUSE, Some(&RESUME)),
@@ -147,8 +147,8 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the last `wait` before `healed`, which is the latest position for a user request. Without a
-/// wait after the request, a stale status would look as if the request were complete.
+/// Returns the index of the last `wait` before index `healed`. A user request must be inserted before that wait;
+/// otherwise a stale status would make the request look complete.
 fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
     step.instructions[..healed]
         .iter()
@@ -190,8 +190,8 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with([Value::Number(2)]));
 }
 
-/// Inserts an expectation for the second cluster right after `heal everything`, and returns the index of the heal. It
-/// comes first because later expectations may require an idle operator.
+/// Inserts the expectation that the second cluster has `count` members, and returns the index of `heal everything`. The
+/// expectation directly follows the heal, because the other expectations may require an idle operator.
 fn expect_second_cluster(step: &mut Step, count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;

@@ -25,8 +25,8 @@ pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-/// Whether the fault is counted in this cluster state. Member faults need an existing cluster, and faults that wait for
-/// an operator call are counted by that call instead.
+/// Whether `fault` in the cluster state `circumstance` is a coverage target. A fault that targets a member needs an
+/// existing cluster. A fault that waits for an operator call is counted per call, not per cluster state.
 fn can_occur_in(fault: &Fault, circumstance: FaultCircumstance) -> bool {
     let is_hit = fault.target().is_none() || circumstance != FaultCircumstance::NoCluster;
     is_hit && fault.trigger_call().is_none()

@@ -83,8 +83,8 @@ impl CampaignStats {
         self.world_ms as f64 / 86_400_000.0
     }
 
-    /// Runs per minute of CPU time. Until a worker has reported its CPU time, `jobs` processes are
-    /// assumed to have been busy for `wall`.
+    /// Returns the number of runs per minute of CPU time. Until a worker has reported its CPU time, that time is
+    /// estimated as the wall-clock time `wall` multiplied by the number of workers `jobs`.
     #[must_use]
     pub fn runs_per_cpu_minute(&self, wall: Duration, jobs: u32) -> f64 {
         let cpu = if self.cpu_ms == 0 { wall * jobs } else { Duration::from_millis(self.cpu_ms) };

@@ -28,7 +28,7 @@ pub(super) struct Theme {
     /// Whether the etcd backend quota is derived from the volume size; `None` decides at random.
     pub quota_follows: Option<bool>,
     pub volumes: VolumeRetention,
-    /// Whether the cluster must start with an etcd release that the operator defragments.
+    /// Whether the cluster must start with an etcd release that is recent enough for the operator to defragment it.
     pub is_recent: bool,
     pub may_upgrade: bool,
     /// Whether the scenario may change the client TLS mode.
@@ -67,7 +67,7 @@ const BASE_TLS_THEME: Theme = Theme { tls: Some(true), may_switch_tls: false, ..
 const BASE_PLAINTEXT_THEME: Theme =
     Theme { tls: Some(false), may_switch_tls: false, ..DEFAULT_THEME };
 
-/// The number of themes, which is also the number of seeds in which each theme appears once.
+/// The number of themes. A round of this many consecutive seeds uses each theme once.
 pub(super) const THEME_COUNT: usize = 16;
 
 static THEMES: [Theme; THEME_COUNT] = [
@@ -174,7 +174,8 @@ impl Theme {
     }
 }
 
-/// Returns the index into `THEMES`. Each round is reshuffled, or a shard would always get the same few themes.
+/// Returns the index into `THEMES` for `seed`. Each round of seeds uses the themes in a new order; with a fixed order,
+/// a shard would always get the same few themes.
 pub(super) fn theme_index(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);

@@ -1,6 +1,6 @@
 //! Truncates a scenario shortly after its invariant violation.
 //!
-//! This is the first shrinking step for a safety failure. The rest of the run is its slowest part, because a damaged
+//! This is the first shrinking step for a safety failure. A run is slowest after the violation, because a damaged
 //! cluster keeps the operator busy until every expectation has timed out.
 //!
 //! Invariant: no timeout is shortened, so a correct operator passes the truncated scenario.
@@ -31,8 +31,8 @@ impl ScenarioPosition {
     }
 }
 
-/// Returns truncated copies of `scenario`, shortest first. Each replaces a wait or expectation of the failing step, and
-/// everything after it, with one wait that lasts until just after `at`.
+/// Returns truncated copies of `scenario`, shortest first. There is one copy for each wait or expectation in the
+/// failing step. The copy is cut off at that instruction, and ends with a wait that lasts until just after `at`.
 pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
     let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();

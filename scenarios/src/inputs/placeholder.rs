@@ -7,7 +7,7 @@ const PLACEHOLDER_PREFIX: &str = "${";
 /// The placeholder for the name of the newest backup.
 pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 
-/// The text substituted for a value that does not exist, so that the operator receives a request that it must reject.
+/// The text that replaces a placeholder that has no value. The operator must reject the resulting request.
 const MISSING_VALUE: &str = "none";
 
 #[derive(Clone, Debug, Default)]
@@ -20,7 +20,7 @@ pub(crate) struct PlaceholderValues {
     pub(crate) backup: Option<String>,
     /// `${snapshot}`: path of that backup's snapshot in its store.
     pub(crate) snapshot: Option<String>,
-    /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision when members last answered.
+    /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision that the members last reported.
     pub(crate) revision: i64,
     /// `${time}`, `${time+30s}`, `${time-1h}`: the current time. `${unique}` is the same time in milliseconds, for
     /// object names.

@@ -50,7 +50,7 @@ pub(crate) struct Field {
     pub(crate) when: InputTiming,
     /// Whether the generator must never remove the field.
     pub(crate) required: bool,
-    /// Whether the field is set only together with its parent, and never changed or removed.
+    /// Whether the field can be set only at the same time as its parent, and never changed or removed afterwards.
     pub(crate) permanent: bool,
     /// Whether an edit may have no immediate effect on Kubernetes objects, as with a schedule or a default value.
     pub(crate) latent: bool,

@@ -35,7 +35,7 @@ pub(crate) fn recommended_commands(resource: &ObservedCluster) -> impl Iterator<
     })
 }
 
-/// Whether a condition recommends restoring this member's database file from this pod's PVC.
+/// Whether a condition of `resource` recommends restoring the database file of `member` from the PVC of `pod`.
 pub(crate) fn recommends_database_restore(
     resource: &ObservedCluster,
     pod: &str,
@@ -67,7 +67,7 @@ fn parse_delete_command(command: &str) -> Option<(String, String)> {
 /// How the simulated user reacts to commands that the status recommends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AdvicePolicy {
-    /// The delay between reading a recommended command and running it, even if it no longer applies by then.
+    /// The delay between reading a recommended command and running it. The user runs it even if it is outdated by then.
     pub(crate) delay: Duration,
     pub(crate) approves_maintenance: bool,
 }

@@ -1,8 +1,8 @@
 //! A record of writes that shows exactly which of them a cluster has lost.
 //!
 //! One client writes the numbers 0, 1, 2, ... to one key, each by compare-and-swap on the value that it saw last. So
-//! every write has a known parent, the writes form a tree, and the key's value names the branch that the cluster's data
-//! is on. This stays true across restores, quorum recoveries and new clusters, where revisions and cluster IDs do not.
+//! every write has a known parent, the writes form a tree, and the key's value identifies the branch that the cluster
+//! holds. Unlike revisions and cluster IDs, the value stays meaningful after a restore, quorum recovery or recreation.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -55,8 +55,8 @@ impl Ledger {
         self.last_acknowledged = self.acknowledged_write(id);
     }
 
-    /// Records a failed compare-and-swap that found the value `found`, and any acknowledged writes that this shows to
-    /// be lost.
+    /// Records that a compare-and-swap failed because the key held `found`. Acknowledged writes that are neither
+    /// `found` nor its ancestors are recorded as lost.
     pub(crate) fn record_mismatch(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(found).collect();

@@ -44,8 +44,8 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The rejected generation, and since when it has been rejected with no fault active. The time is `None` once it
-    /// has been checked.
+    /// The generation that the operator is rejecting, and the time when that was first seen with no fault active. The
+    /// time becomes `None` once the rejection has been checked against the input table.
     rejected: Option<(i64, Option<Duration>)>,
     /// The UID of the cluster, and the version that all its members ran while maintenance was not allowed.
     frozen_version: Option<(String, String)>,

@@ -40,8 +40,8 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether a backup manifest belongs to `lineage`. Earlier builds recorded `history` only with continuous backup;
-/// without it, the cluster UID and backup time decide.
+/// Whether a backup manifest belongs to `lineage`, whose history ID is `history`. Earlier builds recorded that ID only
+/// with continuous backup, so a manifest without it is matched by its cluster UID and backup time.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;

@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// Time after an invariant violation that still belongs to the failure. Campaign runs, truncated scenarios and failure
-/// diagrams extend this far.
+/// How long campaign runs, truncated scenarios and failure diagrams continue after an invariant violation, so that they
+/// include the rest of the failure.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,7 +120,7 @@ pub struct Report {
     pub verdict: Verdict,
     /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
-    /// The scenario's `known to fail` reference, if it applies. The failure then counts as a pass.
+    /// The text of the scenario's `known to fail` line, if it applies to this run. A failure then counts as a pass.
     pub known: Option<String>,
     /// A report for each step that started.
     pub steps: Vec<StepReport>,
@@ -168,7 +168,7 @@ impl Report {
         self
     }
 
-    /// Fails a run that passed although a fault or the traffic tested nothing.
+    /// Turns a pass into a failure if a fault tested nothing, or if the run had traffic but no acknowledged write.
     #[must_use]
     pub fn with_strict_checks(mut self) -> Self {
         let first = self.untested_reasons().into_iter().next();

@@ -1,5 +1,5 @@
-//! Collects findings about a third-party operator that are reported but do not fail the run. Without an adapter,
-//! nothing is excused.
+//! Collects findings about a third-party operator that are reported but do not fail the run. This leniency applies only
+//! to runs with an adapter.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,8 @@ use simulator::kubernetes::api::resource::PODS;
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::report::{AdapterNotes, CheckCategory, Verdict};
 
-/// Error texts that indicate a simulator limitation: the simulator's own, and that of Go clients for a kind that is not
-/// served.
+/// Error texts that indicate a simulator limitation. The simulator emits the first. Go clients emit the second when the
+/// API server does not serve a kind.
 const NOT_MODELLED_MARKERS: [&str; 2] = ["not modelled", "no matches for kind"];
 
 /// Size of the operator log excerpt in a failure report: lines, and characters per line.
@@ -26,8 +26,8 @@ pub(super) struct AdapterFindings {
 }
 
 impl ScenarioRun<'_> {
-    /// Fails the run when the operator exits, unless it is an external process and a fault affects it. Most operators
-    /// exit when they lose their Lease or the API server.
+    /// Fails the run because the operator exited, unless the operator is a separate process that a fault is affecting.
+    /// That case is tolerated because most operators exit when they lose their Lease or the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
             let category = Some(CheckCategory::GetsThere);
@@ -47,7 +47,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Returns the start of a panic or else the last lines of the operator's log, without stack frames.
+    /// Returns a few lines of the operator's log, without stack frames: the start of a panic, or else the last lines.
     pub(super) fn operator_log_excerpt(&self) -> Vec<String> {
         let is_frame =
             |line: &str| line.starts_with(char::is_whitespace) || !line.contains([' ', '{', '\t']);

@@ -1,4 +1,4 @@
-//! The desired certificates of a cluster, and the CA that signs each, with or without a user-supplied server
+//! Determines which certificates a cluster should have and which CA signs each. The user may supply the server
 //! certificate.
 
 use jiff::Timestamp;

@@ -23,9 +23,9 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate with which a member's gRPC gateway calls the member itself. It has no common name,
-    /// because etcd would attribute callers' requests to that user unless they carry a forwarding header. Earlier
-    /// releases had none.
+    /// The client certificate that a member's gRPC gateway presents to that member. Earlier releases did not issue it.
+    /// It has no common name, because etcd would run each proxied request that lacks a forwarding header as the user of
+    /// that name.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
@@ -54,8 +54,8 @@ impl ActiveCertificates {
             || fewer(&self.peers_accepted, &next.peers_accepted)
     }
 
-    /// Returns the server certificate if an external CA signed it. One from the cluster's own CAs can simply be
-    /// reissued.
+    /// Returns the server certificate if an external CA signed it. Returns `None` if one of the cluster's own CAs did,
+    /// because the operator can reissue such a certificate.
     #[must_use]
     pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);

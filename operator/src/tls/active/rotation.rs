@@ -94,8 +94,8 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
-    /// When the server certificate expires, or an earlier client or peer certificate whose renewal is overdue. That happens
-    /// while the members have yet to restart for a new CA.
+    /// Returns the earliest expiry time among the server certificate and the client and peer certificates that are
+    /// overdue for renewal. A renewal becomes overdue while it waits for the members to restart and trust a new CA.
     pub(crate) fn first_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {

@@ -1,6 +1,6 @@
 //! Issues client certificates for individual etcd users.
 //!
-//! Invariant: they move to a new CA together with the shared client certificate, so members always accept them.
+//! Invariant: they are signed by the same CA as the shared client certificate, so members always accept them.
 
 use jiff::Timestamp;
 
@@ -10,8 +10,8 @@ use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubjec
 impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
     ///
-    /// While the shared client certificate is still signed by a replaced CA, returns `existing` unchanged.
-    /// Members accept both CAs until then.
+    /// Returns `existing` unchanged if the CA that signed the shared client certificate is no longer in `signers`.
+    /// Members accept both the old and the new CA until the shared certificate is reissued.
     pub fn user_certificate(
         &self,
         name: &str,

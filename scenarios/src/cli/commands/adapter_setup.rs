@@ -1,4 +1,4 @@
-//! Setup shared by the commands that accept an adapter: validates options, filters scenarios and enters the world.
+//! Setup shared by the commands that accept an adapter: validates options, filters scenarios and prepares the world.
 
 use std::{path::Path, sync::Arc};
 

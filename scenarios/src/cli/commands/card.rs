@@ -183,7 +183,8 @@ async fn execute_runs(
     Ok(())
 }
 
-/// Returns the index of the run's card, its result, and whether it exited with an error instead of a report.
+/// Executes `run` in a child process. Returns the index of its score card, its result, and whether the process exited
+/// with the crash code without printing a report.
 async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), CommandError> {
     let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);

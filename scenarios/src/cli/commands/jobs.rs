@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::mpsc, thread};
 
 use parking_lot::Mutex;
 
-/// Runs `work` for every task on `jobs` threads and passes the results to `on_result` in task order, until it fails.
+/// Runs `work` for every task on `jobs` threads and passes the results to `on_result` in task order. Stops at the first
+/// error from `on_result`.
 pub(super) fn run_parallel_ordered<T: Sync, R: Send, E>(
     tasks: &[T],
     jobs: u32,

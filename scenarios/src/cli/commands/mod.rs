@@ -113,7 +113,8 @@ fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
         .map_err(|why| failed_to(format!("write {}: {why}", path.display())))
 }
 
-/// Returns `preferred`, or the same name with `-2`, `-3` and so on, so that saving `text` overwrites no different file.
+/// Returns a path for saving `text` that is unused or already holds `text`. Tries `preferred` first, and then appends
+/// `-2`, `-3` and so on to its file stem.
 fn non_conflicting_path(preferred: &Path, text: &str) -> PathBuf {
     let stem = preferred.file_stem().unwrap_or_default().to_string_lossy();
     let (mut path, mut number) = (preferred.to_owned(), 1);

@@ -23,7 +23,7 @@ use crate::{
 
 pub(super) struct RunOutputs<'a> {
     options: &'a Run,
-    /// The HTML pages, if `--html` has to hold more than one.
+    /// The index and per-run HTML pages, if `--html` names a directory or is used with several runs.
     pages: Option<HtmlPages>,
     has_trace_of_a_failure: bool,
     /// The `--history` file, once the first run has ended.
@@ -135,8 +135,8 @@ impl<'a> RunOutputs<'a> {
 }
 
 impl HtmlPages {
-    /// Chooses the layout for `--html path`. A directory gets an `index.html`; an `.html` file becomes the index, with
-    /// a directory of the same name next to it.
+    /// Chooses the layout for `--html path`. If `path` is an `.html` file, it becomes the index, and the pages go in a
+    /// sibling directory of the same name. Otherwise `path` is a directory that holds the pages and `index.html`.
     fn from_path(path: &Path) -> Self {
         let is_page = path.extension().is_some_and(|it| it == "html" || it == "htm");
         let folder = if is_page { path.with_extension("") } else { path.to_owned() };

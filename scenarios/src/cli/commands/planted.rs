@@ -30,7 +30,7 @@ use crate::{
 /// The maximum number of smaller scenarios to try per bug.
 const MAX_SHRINK_ATTEMPTS: u32 = 40;
 
-/// No shrink attempt starts after this time. One attempt can take a minute when members keep failing TLS handshakes.
+/// The time after which shrinking starts no new attempt. One can take a minute if members keep failing TLS handshakes.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The default number of generated scenarios to try per bug.

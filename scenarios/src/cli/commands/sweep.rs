@@ -1,8 +1,8 @@
 //! `scenarios sweep`: runs a scenario once per fault injection point, either around each operator write or at a fixed
 //! interval.
 //!
-//! Each failure is saved as a scenario file that fails by itself. The exception is excess object churn, which only a
-//! sweep can detect because it compares with a fault-free run.
+//! Each failure is saved as a scenario file that reproduces it. A failure due to extra object creations or deletions
+//! reproduces only in a sweep, because detecting it requires a comparison with a fault-free run.
 
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
     scheduled_faults.collect()
 }
 
-/// Parses the fault sentence `text` and schedules it at each multiple of `every` within `took`.
+/// Parses the fault sentence `text`, and returns one scheduled fault for each multiple of `every` up to `took`.
 fn faults_at_intervals(
     text: &str,
     every: Span,

@@ -23,7 +23,7 @@ fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
     wrong.chain(run.not_judged.iter().map(|why| ("inconclusive", why))).chain(never_came).collect()
 }
 
-/// Renders the cards as text. Failures come first, so that the cards stay on the screen.
+/// Renders the score cards as text. Failures come first, so that they do not scroll the summaries off the screen.
 #[must_use]
 pub fn render_text(cards: &[ScoreCard], setting: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");

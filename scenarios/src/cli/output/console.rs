@@ -15,7 +15,7 @@ pub struct ConsoleReporter {
     progress: Progress,
     /// Print one line per passing run, for use with many seeds.
     brief: bool,
-    /// Omit the per-run lines too.
+    /// Print only failures, runs that left something untested, and the verdict.
     quiet: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Renders the Markdown page that lists each scenario and the result of its latest run. Only a passing run counts as
-//! reproduced.
+//! Renders the Markdown page that lists each scenario and the result of its latest run. The page shows a scenario as
+//! "reproduced" only if that run passed.
 
 use std::time::Duration;
 

@@ -51,7 +51,7 @@ pub(crate) fn format_seconds(time: Duration) -> String {
     format!("{:.2} s", time.as_secs_f64())
 }
 
-/// Formats an elapsed time like [`format_seconds`], or with minutes and hours from ten minutes up.
+/// Formats an elapsed time like [`format_seconds`] if it is under ten minutes, and otherwise like `1 h 2 min 3 s`.
 pub(crate) fn format_elapsed(time: Duration) -> String {
     let all = time.as_secs();
     let (hours, minutes, left) = (all / 3600, all / 60 % 60, all % 60);

@@ -34,8 +34,8 @@ use crate::scenario::{
 /// pod by up to five minutes.
 const ARCHIVE_TIMEOUT_MS: u64 = 900_000;
 
-/// Milliseconds to wait for deleted pods to terminate. A pod that still ran would form a quorum with a survivor, which
-/// would consume the recovery approval.
+/// Milliseconds to wait for deleted pods to terminate. A pod that was still running could form a quorum with a
+/// surviving member, and the approval of the quorum recovery would then be used up.
 const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
@@ -98,8 +98,8 @@ impl ScenarioGenerator {
         Step { title: "everything is lost".to_owned(), instructions }
     }
 
-    /// Generates a step that deletes the cluster and recreates it under faults. The new cluster must wait, because the
-    /// retained PVCs still hold data.
+    /// Generates a step that deletes the cluster and recreates it under faults. The new cluster must refuse to
+    /// bootstrap, because the retained PVCs still hold the old cluster's data.
     pub(in crate::fuzz) fn recreate_with_volumes_step(&mut self) -> Step {
         let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
         self.push_action(&mut instructions, DELETE.once());
@@ -188,8 +188,8 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Usually partitions one member so that it misses the next writes. Returns nothing for clusters of fewer than
-    /// three members.
+    /// Returns instructions that partition one member, so that it misses the next writes. Returns none if the cluster
+    /// has fewer than three members, and sometimes at random (see [`LAGGING_MEMBER_PROBABILITY`]).
     fn maybe_partition_member(&mut self) -> Vec<Instruction> {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();

@@ -18,7 +18,7 @@ impl ScenarioGenerator {
         edits.extend(wait_instruction(self.random.random_range(1..=8) * 500));
     }
 
-    /// Appends a random spec edit other than scaling. An edit to a missing image is followed by its correction.
+    /// Appends a random spec edit other than scaling. If the edit selects a nonexistent image, also appends the fix.
     pub(super) fn push_random_edit(&mut self, edits: &mut Vec<Instruction>) {
         match self.random.random_range(0..4) {
             0 => {

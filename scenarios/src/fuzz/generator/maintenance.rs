@@ -1,7 +1,7 @@
 //! Generates maintenance steps: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
 //!
-//! Invariant: after a pause or hold, the step lets in-flight work finish before it gives the operator anything new to
-//! do.
+//! Invariant: after a step pauses the cluster or holds restarts for approval, it lets the operator finish its current
+//! work before requesting anything new.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 /// Milliseconds from the restart for the new CA until shortly before members restart again to stop trusting the old CA.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
-/// The probability that a CA rotation runs until the old CA is removed, which costs as much as two other scenarios.
+/// The probability that a CA rotation runs until the old CA is removed. That takes as long as two other scenarios.
 const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
 
 /// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.
@@ -63,8 +63,8 @@ impl ScenarioGenerator {
     /// Generates a step in which the PodDisruptionBudget blocks a rollout, because the kubelet of member 0 is stopped.
     /// The next step heals the fault.
     ///
-    /// Member 0 never restarts first. The operator attempts an eviction because it checks container readiness, while
-    /// the budget counts ready pods.
+    /// Member 0 never restarts first, so the operator tries to evict another pod. It still sees member 0 as ready
+    /// because it checks container readiness. The budget checks pod readiness, and so refuses the eviction.
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
         let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));

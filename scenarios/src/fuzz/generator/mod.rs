@@ -52,7 +52,8 @@ pub struct ScenarioGenerator {
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
     state: ScenarioState,
-    /// Whether members have run the desired version. etcd cannot skip a release, even while the cluster is stopped.
+    /// Whether members have already run the desired version. Until they have, no further upgrade is generated: etcd
+    /// cannot skip a release, even if the cluster is stopped in between.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
@@ -224,8 +225,8 @@ impl ScenarioGenerator {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Whether a correct operator can survive this fault if it destroys a node. A lost node must not hold local
-    /// volumes. Permanent removal also needs volumes that every node can mount, and happens at most once.
+    /// Whether a correct operator can survive the node loss, if any, that `fault` causes. If the node is replaced,
+    /// volumes must not be node-local. If not, every node must be able to mount them, and no other node may be gone.
     fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
         match (destroys_node(fault), fault.duration()) {
             (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
@@ -235,8 +236,8 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Draws up to `count` scheduled faults. Faults that target a member are included only if `members` is true, and at
-    /// most one destroys data, if `may_lose_data` is true.
+    /// Draws up to `count` scheduled faults, delayed by at most `within`. They may target a member only if `members` is
+    /// true. One of them may destroy data if `may_lose_data` is true; otherwise none does.
     fn draw_faults(
         &mut self,
         count: usize,
@@ -309,7 +310,7 @@ fn expect_condition(kind: Condition) -> Option<Instruction> {
     expect_eventually(|within| Expectation::Condition { kind, holds: true, within })
 }
 
-/// Appends `heal everything`, after a wait if delayed faults are still pending. A cancelled fault would test nothing.
+/// Appends `heal everything`. Healing cancels pending faults, so first appends a wait until delayed faults fire.
 fn push_heal(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);

@@ -6,7 +6,7 @@ use chaos::{
     targeting::{FaultTrigger, OperatorCall, TriggerSituation},
 };
 
-/// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire it.
+/// The probability of keeping a fault whose trigger the step is not expected to fire. A repair or restore still may.
 pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
 /// How a step changes the number of members.

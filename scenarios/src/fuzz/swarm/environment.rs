@@ -37,10 +37,10 @@ fn maybe_choose<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T>
 }
 
 impl Environment {
-    /// The factor by which a liveness deadline of a few minutes has to grow in this environment.
+    /// Returns the factor by which liveness timeouts of a few minutes must be multiplied in this environment.
     ///
-    /// Such a deadline has to cover about ten pod starts in a row. Each of them takes a second
-    /// times the slowdown of Kubernetes, and may wait for a cached DNS answer or for a snapshot.
+    /// Such a timeout must cover about ten consecutive pod starts. Each start takes `kubernetes_slowdown` seconds, and
+    /// may also wait for a cached DNS answer to expire or for a snapshot transfer.
     pub(crate) fn timeout_factor(&self) -> u32 {
         const DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());

@@ -50,11 +50,11 @@ impl FaultGenerator {
         Self { random, allowed, kinds, unscripted }
     }
 
-    /// The next fault for an unscripted scenario; `None` when there are no kinds to draw from.
+    /// Draws the next fault for an unscripted scenario. Returns `None` if there are no kinds to draw from.
     ///
-    /// It draws from all kinds that were passed to [`FaultGenerator::new`], including those that are not
-    /// [`is_drawn`](chaos::faults::FaultDefinition::is_drawn). Its targets fit any cluster size, and it lasts
-    /// up to 15 minutes.
+    /// Every kind that was passed to [`FaultGenerator::new`] is eligible, even if its
+    /// [`is_drawn`](chaos::faults::FaultDefinition::is_drawn) is false. The fault's target is valid for any cluster
+    /// size, and the fault lasts up to 15 minutes.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()
     }

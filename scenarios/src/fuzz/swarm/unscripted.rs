@@ -1,4 +1,4 @@
-//! Draws the faults of unscripted scenarios: every kind, any cluster size, up to 15 minutes.
+//! Draws the faults of unscripted scenarios. They can be of any kind, suit any cluster size, and last up to 15 minutes.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
 /// The maximum duration of faults that are expensive to simulate. It exceeds the two shorter [`CLUSTER_TIMEOUTS_SECS`].
 const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
-/// Timeouts that faults should end close to: the node monitor grace period, the operator's member and learner timeouts,
-/// and the default toleration of an unreachable node.
+/// The node monitor grace period, the operator's member and learner timeouts, and the default toleration of an
+/// unreachable node. Some faults are timed to end just before or after one of these timeouts.
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability of enabling a fault kind whose `odds` are zero, which scripted scenarios leave out.
+/// The probability of enabling a fault kind whose `odds` are zero. Scripted scenarios never use such kinds.
 const UNWEIGHTED_FAULT_PROBABILITY: f64 = 0.5;
 
 /// The fault kinds enabled for one seed, and the random stream that draws from them.

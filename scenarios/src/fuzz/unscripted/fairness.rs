@@ -1,4 +1,4 @@
-//! Whether a correct operator passes an unscripted scenario. The shrinker keeps this true while it removes lines.
+//! Checks that a correct operator can pass an unscripted scenario. Shrinking rejects candidates that fail this check.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! The unscripted generator: a random sequence of edits, annotations, faults and waits, with no settling in between.
+//! The unscripted generator: a random sequence of edits, annotations, faults and waits that may overlap.
 //!
-//! Each seed uses a random subset of the rows in the [input table](crate::inputs) and of the kinds of operations, so that
-//! the chosen ones meet each other often (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict the
+//! Each seed uses a random subset of the rows in the [input table](crate::inputs) and of the kinds of operations, so
+//! that the chosen ones often interact (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict the
 //! outcome; the [oracles](crate::oracles) check it.
 
 mod ending;
@@ -35,8 +35,8 @@ use crate::{
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
-/// The share of *narrow* seeds, which repeat a few operations on one or two fields. With many kinds of operations, one
-/// of them usually destroys the state that two others must build up together.
+/// The share of *narrow* seeds, which repeat a few operations on one or two fields. They reach states that take two
+/// specific operations to build up. In other seeds, a third operation usually destroys such a state first.
 const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
@@ -80,7 +80,7 @@ struct UnscriptedGenerator {
     is_narrow: bool,
     /// The factor by which this environment needs more time than the default one.
     slowdown: u64,
-    /// The number of remaining operations that follow each other within seconds, so that they overlap the bootstrap.
+    /// How many more operations get a wait of only a few seconds, so that they run while the cluster bootstraps.
     hurried: u32,
     /// The kinds of data corruption that faults have caused so far.
     damages: Vec<DamageKind>,

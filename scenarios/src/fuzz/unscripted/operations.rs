@@ -166,7 +166,7 @@ impl UnscriptedGenerator {
         patch.is_some_and(|patch| self.push(generic::PATCH_SPEC.with([Value::Yaml(patch)])))
     }
 
-    /// Sets an annotation, or removes it again.
+    /// Sets the annotation `key` to a random valid value from `row`, or may remove it if it is already set.
     fn annotate(&mut self, key: &'static str, row: &Annotation) -> bool {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
@@ -223,8 +223,8 @@ impl UnscriptedGenerator {
         kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
     }
 
-    /// Damages an object in the backup store half of the time. Called before operations that read the store, since no
-    /// others would notice.
+    /// Damages an object in the backup store, with a probability of 50%. Called only before operations that read the
+    /// store, because other operations would not notice the damage.
     fn maybe_damage_store(&mut self) {
         if self.random.random_bool(0.5) {
             self.push_corruption_fault(|it| it == DamageKind::StoreObject);

@@ -13,20 +13,20 @@ use crate::{
 
 type FieldEntry = (&'static String, &'static Field);
 
-/// Returns the probability that a field is set at creation rather than by a later edit. A `latent` field needs time to
-/// take effect; for the others, the edit itself starts a rollout.
+/// Returns the probability that `field` is set at creation rather than by a later edit. It is higher for a `latent`
+/// field, which needs time to take effect, and lower for other fields, whose edits test a rollout.
 fn set_at_creation_probability(field: &Field) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
-/// The maximum number of attempts to find a valid edit. All of them fail mainly when the seed uses very few fields.
+/// The maximum number of attempts to find a valid edit. It is rarely reached unless the seed uses very few fields.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// Added to each field's `odds` to get its weight in an edit, so `size` is edited more often than a label.
+/// A field's weight when choosing an edit is this plus its `odds`. So `size` is edited more often than a label.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
-    /// The spec without the current invalid value, if there is one.
+    /// The current spec, leaving out the invalid value in `mistake`.
     valid: Value,
     /// The path and value of the invalid field that is currently set.
     mistake: Option<(&'static str, Value)>,
@@ -106,7 +106,7 @@ impl SpecGenerator {
         }
     }
 
-    /// Returns the merge patch that turns the manifest of `heading` into this spec.
+    /// Returns the merge patch that turns the spec of the declared cluster `heading` into this spec.
     pub(super) fn diff_from(&self, heading: &Cluster) -> Yaml {
         json_path::diff(&heading.spec(), &self.valid).into()
     }
@@ -127,8 +127,8 @@ impl SpecGenerator {
         written
     }
 
-    /// Applies `change` and clears the current invalid value. Returns the resulting merge patch, or `None` if nothing
-    /// changed.
+    /// Clears the invalid value in `mistake`, then applies `change`. Returns the resulting merge patch, or `None` if
+    /// nothing changed.
     fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
         let before = self.stored_spec();
         self.mistake = None;
@@ -212,7 +212,8 @@ impl SpecGenerator {
         })
     }
 
-    /// Chooses the `bootstrap` settings for a cluster that replaces a deleted one.
+    /// Clears `bootstrap` and any invalid value, for a cluster that replaces a deleted one. If `restores` is true and
+    /// the spec has a backup store, chooses new `bootstrap` settings at random.
     pub(super) fn prepare_recreation(&mut self, restores: bool, random: &mut SmallRng) {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
@@ -231,7 +232,7 @@ impl SpecGenerator {
         }
     }
 
-    /// Sets these fields, and the fields that they require, to random valid values. Returns whether the spec changed.
+    /// Sets the fields in `rows`, and any they require, to random valid values. Returns whether the spec changed.
     fn try_set_fields(
         &mut self,
         rows: Vec<FieldEntry>,
@@ -257,7 +258,7 @@ impl SpecGenerator {
         is_accepted
     }
 
-    /// Whether the user may change the spec to `candidate` at this time.
+    /// Whether the user may change the spec to `candidate` at the point `when` in the cluster's lifecycle.
     fn is_change_allowed(&self, candidate: &Value, when: InputTiming) -> bool {
         let may_change = |(path, field): (&String, &Field)| {
             let (before, after) =
@@ -288,7 +289,7 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut S
     }
 }
 
-/// Returns a field that satisfies the first unmet `needs` entry of `spec`.
+/// Finds the first path that a field in `spec` `needs` but that is not set, and returns a field at or below it.
 fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldEntry> {
     let mut needs = TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;

@@ -1,8 +1,8 @@
 //! Decides whether a loss of acknowledged writes was allowed.
 //!
-//! A loss is allowed only by an open user request, such as a restore or the approval of a quorum recovery, that the
-//! operator has not rejected. A request may have a *floor*: a revision up to which a surviving volume or the backup
-//! store had every write, and which the result must therefore reach.
+//! A loss is allowed only while a user request, such as a restore or the approval of a quorum recovery, is open and the
+//! operator has not rejected it. A request may have a minimum revision, up to which a surviving volume or the backup
+//! store had every write. The recovered cluster must contain all writes up to that revision.
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ impl RequestKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MinRevision {
     pub(crate) revision: i64,
-    /// The reason for the minimum, worded as the start of a sentence that ends with the revision.
+    /// Explains why this revision must be preserved. The violation message appends the revision to this text.
     pub(crate) because: &'static str,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct RecoveryRequest {
     made_in: DataLineage,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
-    /// Whether the annotation no longer has this value.
+    /// Whether the `restore` annotation no longer equals `value`.
     is_withdrawn: bool,
     /// When the status first showed that the request had taken effect.
     done_at: Option<Duration>,
@@ -174,8 +174,8 @@ impl RecoveryRequests {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or done. A done request is removed once a later write is acknowledged, so the ledger
-    /// has seen its effect.
+    /// Marks requests as rejected or done, according to `seen`. Removes a done request once a later write has been
+    /// acknowledged, because the ledger has then detected any loss that the request caused.
     pub(crate) fn observe(&mut self, seen: &RequestObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);

@@ -8,11 +8,11 @@ use std::time::Duration;
 use super::offered::{first_non_portable_sentence, instructions, substitute_wait};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
-/// Added to every timeout: over twice what the slowest known operator needs to add two members without faults.
+/// The time added to every timeout. The slowest known operator adds two members, without faults, in under half of it.
 const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
 
-/// Added to every timeout in scenarios that destroy data. An operator may wait for five member restarts, which take 150
-/// s.
+/// Replaces [`TIMEOUT_EXTENSION`] in scenarios that destroy data. An operator may wait for a member to restart five
+/// times, which takes 150 s.
 const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
 
 /// The maximum total of fixed waits in a score card scenario. Longer scenarios only suit virtual time.

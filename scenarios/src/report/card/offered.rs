@@ -19,8 +19,8 @@ const DOWNGRADES: &str = "downgrades";
 const VOLUMES_DELETED: &str = "volumes deleted with it";
 const VOLUMES_RETAINED: &str = "volumes stay when it is deleted";
 
-/// The maximum wait, in milliseconds, that replaces a skipped status expectation. It gives the operator time to start
-/// working before the next step.
+/// The maximum length, in milliseconds, of the wait that replaces a skipped status expectation. The wait gives the
+/// operator time to start working before the next step.
 const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 
 /// The actions that apply to any etcd operator, each with the adapter `change` template that it requires.
@@ -53,7 +53,7 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first of `undone` that is not a manual edit.
+    /// The first entry of `undone` that is not a manual edit. Without that action, the scenario would test nothing.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,
@@ -194,7 +194,7 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether an entry of the adapter's `cannot` list covers `sentence`, in its current or its older wording.
+/// Whether `sentence`, in its current or older wording, starts with an entry of the adapter's `cannot` list.
 fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
     let older = older_wording(sentence);
     let mut wordings = older.as_deref().into_iter().chain([sentence]);

@@ -1,7 +1,7 @@
-//! An operator's score card: the result of each run, and a summary per aspect.
+//! An operator's score card: the result of each run, and a summary per check category.
 //!
-//! Invariant: a run that the world could not complete is not a failure to converge, but invariant violations before
-//! that point still count.
+//! Invariant: if the world cannot complete a run, the run does not count as a failure to converge. Invariant violations
+//! that occurred before the run stopped still count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +16,9 @@ pub use crate::report::CheckCategory;
 pub struct ScoredRun {
     pub story: String,
     pub seed: u64,
-    /// The first failure in each aspect.
+    /// The first failure in each check category.
     pub wrong: BTreeMap<CheckCategory, String>,
-    /// Why the run is inconclusive about whether the operator converges, if it is.
+    /// Why the run does not show whether the operator converges; `None` if the run is conclusive.
     pub not_judged: Option<String>,
     pub remarks: AdapterNotes,
     /// Faults that never triggered, because the operator did not do what they waited for.

@@ -62,7 +62,7 @@ impl<S> Filter<S> for ErrorAndPlanFilter {
         is_captured(metadata)
     }
 
-    /// Decides once per call site, so that the debug events of libraries stay cheap.
+    /// Enables or disables a call site permanently, so that the debug events of libraries stay cheap.
     fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
         if is_captured(metadata) { Interest::always() } else { Interest::never() }
     }

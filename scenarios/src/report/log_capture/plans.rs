@@ -62,8 +62,8 @@ pub struct LoggedPlans {
 }
 
 impl LoggedPlans {
-    /// Returns the new plans whose action makes `call`, oldest first. Falls back to the previous plan if there are
-    /// none.
+    /// Returns the new plans whose action makes `call`, oldest first. If no new plan does, returns the previous plan,
+    /// provided that its action makes `call`.
     #[must_use]
     pub fn causing_call(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();

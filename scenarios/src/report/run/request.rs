@@ -79,7 +79,7 @@ pub struct SoakConfig {
     pub lasting: Duration,
     /// Minimum interval between the starts of two episodes.
     pub episode: Duration,
-    /// The period that replaces one second in the scenario's traffic rates.
+    /// The time unit of the scenario's traffic rates: they count requests per this period instead of per second.
     pub per: Duration,
     pub report_every: Duration,
     pub episodes: Arc<dyn EpisodeGenerator>,

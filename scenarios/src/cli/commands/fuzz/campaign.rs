@@ -39,7 +39,7 @@ pub(super) struct Campaign<'a> {
     pub(super) found: Vec<FuzzFailure>,
     /// The scenario text of each failure in `found`, by seed.
     pub(super) texts: BTreeMap<u64, String>,
-    /// The scenario files that this command has written, by seed. It overwrites no other files.
+    /// The scenario files that this command has written, by seed. The command may overwrite only these files.
     files: BTreeMap<u64, PathBuf>,
     pub(super) known: Vec<KnownCause>,
     pub(super) saved_failures: SavedFailures,
@@ -101,7 +101,7 @@ impl<'a> Campaign<'a> {
         self.options.shard.select(self.saved_failures.tasks())
     }
 
-    /// Handles the results in `first`, then runs `tasks` until they or the time limit are exhausted.
+    /// Handles the already available results in `first`, then runs `tasks` until all are done or time runs out.
     pub(super) fn run(
         &mut self,
         first: Vec<TaskResult>,
@@ -211,7 +211,7 @@ impl<'a> Campaign<'a> {
         self.report_failure(found)
     }
 
-    /// Adds a failure to the reports, and prints it in full if it is the first with its cause.
+    /// Adds a failure to the reports. Prints it in full unless an earlier failure had the same cause.
     fn report_failure(&mut self, found: FuzzFailure) -> Result<(), CommandError> {
         let Attempt { seed, cause, .. } = &found.attempt;
         let first = self.found.iter().find(|other| other.attempt.cause == *cause);

@@ -1,7 +1,7 @@
 //! Known failure causes, taken from the saved scenarios that are marked `known to fail`.
 //!
-//! A file does not store its cause. Every campaign reruns the file, so the cause is always the one that this build
-//! computes, and a file that passes suppresses no failures.
+//! The cause is not stored in the scenario file. Every campaign reruns the file and computes the cause with the current
+//! build, so a scenario that now passes no longer suppresses any failure.
 
 use super::campaign::{Campaign, worker_spawn_error};
 use crate::{
@@ -53,7 +53,7 @@ impl Campaign<'_> {
         Ok(failures)
     }
 
-    /// Adds a known cause, or merges its seeds if another file or shard already has that cause.
+    /// Adds `new` to the known causes. If its cause is already listed, only adds its seeds to that entry.
     pub(super) fn add_known_cause(&mut self, new: KnownCause) {
         match self.known.iter_mut().find(|known| known.cause == new.cause) {
             Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),

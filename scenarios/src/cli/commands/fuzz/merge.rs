@@ -1,7 +1,7 @@
 //! `scenarios merge`: continues a campaign from the results of its shards.
 //!
-//! The merge sums the results, and then shrinks and reports exactly as a single campaign does. An
-//! incomplete set of shards is still reported, so that its failures are not lost, but never passes.
+//! The merge sums the results, and then shrinks and reports failures exactly as an unsharded campaign does. If shards
+//! are missing, it still reports the failures of the others, but never passes.
 
 use std::{path::Path, time::Duration};
 

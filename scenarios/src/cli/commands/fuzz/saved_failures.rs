@@ -55,7 +55,7 @@ fn read_scenario(path: &Path) -> Option<Scenario> {
 }
 
 impl SavedFailures {
-    /// Skips a `fuzz-SEED.scenario` file that cannot be parsed, with a warning.
+    /// Loads the saved scenarios in `folder`. Warns about and skips a `fuzz-SEED.scenario` file that cannot be parsed.
     pub(super) fn load(folder: &Path) -> Self {
         let mut saved = Self::default();
         for path in scenario_files_in(folder).collect::<BTreeSet<_>>() {

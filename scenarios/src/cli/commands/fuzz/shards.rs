@@ -130,7 +130,7 @@ impl ShardSet {
     }
 }
 
-/// Returns an error for the missing shards after `previous`, up to and including `last`, if there are any.
+/// Returns an error that reports shards `previous + 1..=last` of `count` as missing, or `None` if that range is empty.
 fn missing_shards_error(previous: u64, last: u64, count: u64) -> Option<ShardError> {
     match last - previous {
         0 => None,
@@ -139,14 +139,14 @@ fn missing_shards_error(previous: u64, last: u64, count: u64) -> Option<ShardErr
     }
 }
 
-/// Describes the campaign of a result. All of its shards have the same description.
+/// Describes the campaign that `result` belongs to. All shards of one campaign give the same description.
 fn describe_campaign(result: &ShardResult) -> String {
     let command = if result.suite.is_some() { "ci" } else { "fuzz" };
     format!("{command} {} in {} shards", result.options.join(" "), result.shards)
 }
 
-/// Returns the sorted result files under `folder`. Skips unreadable subdirectories such as `lost+found`; a result in
-/// one is reported as missing.
+/// Returns the sorted result files under `folder`. Skips unreadable subdirectories such as `lost+found`, so a shard
+/// whose result is in such a directory is reported as missing.
 fn result_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {

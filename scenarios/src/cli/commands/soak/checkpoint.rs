@@ -1,6 +1,6 @@
 //! The checkpoint of a soak run: the totals and the failure that carry over to `--resume`.
 //!
-//! Invariant: elapsed time only counts once its client history has been checked.
+//! Invariant: a period counts towards the elapsed time only after the client history of that period has been checked.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(super) struct SoakCheckpoint {
 }
 
 impl SoakCheckpoint {
-    /// Returns these totals plus the progress `more` of the current process, which has run for `wall`.
+    /// Returns these totals plus the progress of the current process, `more`, and its wall-clock time, `wall`.
     pub(super) fn with_progress(&self, more: &SoakProgress, wall: Duration) -> Self {
         Self {
             world: self.world + more.at,

@@ -1,8 +1,8 @@
 //! The output directory of a soak run: a JSON-lines log, the checkpoint, and the failed episode's scenario and HTML
 //! page.
 //!
-//! Invariants: log lines are written immediately. A run in the directory of an earlier one defaults to the next seed,
-//! so that restarts do not repeat the same first day.
+//! Invariants: log lines are written immediately. If the directory holds an earlier soak run, the default seed is that
+//! run's seed plus one, so that a restarted run does not repeat the same episodes.
 
 use std::{
     fs::{self, File, OpenOptions},

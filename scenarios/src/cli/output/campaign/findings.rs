@@ -126,7 +126,8 @@ impl CampaignResult<'_> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
-    /// The reasons, other than failed runs and missing situations, why the campaign does not pass.
+    /// Returns the problems that fail the campaign as a whole: an incomplete merge, no finished run, or missing planner
+    /// coverage. Failed runs and unreached situations are reported separately.
     pub(in crate::cli::output) fn problems(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();

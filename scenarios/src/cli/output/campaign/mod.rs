@@ -31,7 +31,7 @@ pub struct CampaignResult<'a> {
     pub tally: &'a CampaignStats,
     pub found: &'a [FuzzFailure],
     pub known: &'a [KnownCause],
-    /// Set for the report of `scenarios merge`.
+    /// Details about the merged shards. `None` unless this is the report of `scenarios merge`.
     pub merged: Option<&'a MergeSummary>,
     pub wall: Duration,
     pub options: &'a Fuzz,

@@ -81,7 +81,8 @@ fn truncate_at_violation(report: &Report) -> Option<Report> {
     Some(early)
 }
 
-/// Renders a detail chart of the end of the run or its first violation, followed by a chart of the whole run.
+/// Renders a detail chart, then a chart of the whole run. The detail chart shows the last minutes of `early`, the
+/// report truncated at the first violation, or of `report` if `early` is `None`.
 fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> String {
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match early {
