@@ -30,7 +30,7 @@ pub fn process_cpu_time() -> Duration {
     CLOCK_TICK * ticks.sum::<u32>()
 }
 
-/// Returns a process's memory figure from [`memory_kib`], converted to MiB.
+/// Like [`memory_kib`], but returns the amount of memory in MiB.
 #[must_use]
 pub fn memory_mib(process: &str, line: &str) -> Option<f64> {
     memory_kib(process, line).map(|kib| kib as f64 / 1024.0)

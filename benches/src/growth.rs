@@ -129,7 +129,7 @@ fn table_row(x: f64, idle: Idle, measured: &IdleMeasurements) -> String {
     )
 }
 
-/// Returns the `part` quantile (0 to 1) of the sorted values, by nearest rank, or NaN if there are none.
+/// Returns the nearest-rank quantile `part` (0 to 1) of the sorted slice `ordered`, or NaN if the slice is empty.
 #[must_use]
 pub fn quantile(ordered: &[f64], part: f64) -> f64 {
     let last = ordered.len().saturating_sub(1);

@@ -23,8 +23,8 @@ use crate::{
 
 /// The number of members per simulated node, which leaves spare capacity.
 const MEMBERS_PER_NODE: usize = 60;
-/// IP addresses for the API server, the operator and the user, plus spares because a released address is not reused
-/// immediately.
+/// The number of IP addresses needed besides those of members and nodes. The API server, the operator and the user need
+/// addresses too. The rest are spares, because a released address is not reused immediately.
 const EXTRA_ADDRESSES: usize = 16;
 
 /// The size and duration of an idle benchmark.

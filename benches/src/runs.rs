@@ -1,4 +1,4 @@
-//! Scenarios for benchmarks. A failing run panics, because an early failure would look fast.
+//! Scenarios for benchmarks. A failed run panics, because a run that ends early would be measured as a fast one.
 
 pub use crate::compat::runs::*;
 use scenarios::{

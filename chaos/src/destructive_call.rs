@@ -1,8 +1,8 @@
-//! Records of operator calls that can destroy data, each with the data placement just before it. The
-//! [`crate::invariants`] decide which calls are violations.
+//! Records of operator calls that can destroy data. Each record says which members and volumes held the cluster's data
+//! just before the call. The [`crate::invariants`] decide which calls are violations.
 //!
-//! Only calls of the operator that took effect are recorded. The placement is read from objects and disks, not from the
-//! status.
+//! A call is recorded only if it took effect. The location of the data is read from Kubernetes objects and disks, not
+//! from the cluster's status.
 
 pub use crate::compat::destructive_call::*;
 use std::{collections::BTreeSet, time::Duration};
@@ -15,14 +15,14 @@ pub struct DestructiveCall {
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
     pub act: CallEffect,
-    /// The data placement of the affected cluster, if any, just before the call.
+    /// Where the affected cluster's data was just before the call, if the call affects a cluster.
     pub before: DataPlacement,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallEffect {
     RemovesMember(u64),
-    /// Deletes the volumes of these PVCs, immediately or with the pods that use them.
+    /// Deletes the volumes of these PVCs, either immediately or when the pods that use them are gone.
     DropsVolumes(BTreeSet<String>),
     /// Starts a member with `force-new-cluster`, which drops all other members.
     BeginsAnew,
@@ -72,13 +72,13 @@ pub struct MemberData {
     pub member: u64,
     /// The index of the last Raft entry that the member knows to be committed.
     pub committed: u64,
-    /// The PVCs of the other volumes that also have that entry.
+    /// The PVC names of the other volumes that also hold the Raft entry at index `committed`.
     pub also_on: BTreeSet<String>,
 }
 
 impl DataPlacement {
-    /// Returns the IDs of the voters that have their data, running or not. If the membership is unknown, every member
-    /// with data counts.
+    /// Returns the IDs of the voters whose data is on a usable volume, whether or not they are running. If the
+    /// membership is unknown, every member counts as a voter.
     #[must_use]
     pub fn voters_with_data(&self) -> BTreeSet<u64> {
         let in_reach = self.volumes.iter().filter(|volume| volume.in_reach);
@@ -104,7 +104,7 @@ pub(crate) mod example {
     use super::*;
     use crate::Observation;
 
-    /// Returns a cluster with voters 1 to `voters`, of which `holders` have identical data.
+    /// Returns a placement with the voters 1 to `voters`. The members in `holders` have data, all of it identical.
     pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
         let claims = |but: u64| {
             let peers = holders.iter().filter(move |id| **id != but);

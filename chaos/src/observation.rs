@@ -236,8 +236,8 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether an in-place restore had already replaced `member` as a voter when the call `call` was made. If the call
-    /// recorded no voters, uses those of this observation.
+    /// Whether an in-place restore was requested and `member` was no longer a voter when `call` was made. If `call` has
+    /// no record of the voters, uses the voters of this observation.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         let listed = || self.newest_member_list().map(|(_, list)| list.voters());
@@ -245,7 +245,7 @@ impl Observation {
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
-    /// Returns the highest applied index among the members that served a member list, together with that member's list.
+    /// Returns the applied index and member list of the most up-to-date member that reported a list.
     #[must_use]
     pub fn newest_member_list(&self) -> Option<(u64, &MemberList)> {
         let lists =

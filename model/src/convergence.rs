@@ -25,7 +25,7 @@ const MAX_RUN_STEPS: usize = 1_000;
 enum Schedule {
     /// etcd and Kubernetes take all their steps before the next reconcile pass.
     World,
-    /// The operator reconciles until nothing changes before each step of etcd or Kubernetes.
+    /// Before each step of etcd or Kubernetes, the operator reconciles until a pass changes nothing.
     Operator,
 }
 
@@ -52,7 +52,7 @@ impl ConvergenceChecker {
     ///
     /// # Errors
     ///
-    /// The run, with [`BrokenRule::Stuck`] if it does not converge, or with the safety rule that it breaks.
+    /// Returns the failing run, with [`BrokenRule::Stuck`] if it does not converge or with the safety rule it breaks.
     pub fn check_convergence(
         &mut self,
         world: &World,

@@ -100,7 +100,7 @@ impl World {
             }
     }
 
-    /// Commits a membership change. Does nothing if the change is obsolete: the ordinal is taken or the member is gone.
+    /// Commits `change`. Adding at an occupied ordinal, or changing a member that is gone, has no effect.
     pub fn apply_change(&mut self, change: MembershipChange) {
         match change {
             MembershipChange::Add(slot) => {
@@ -120,7 +120,7 @@ impl World {
         self.apply_quorum_effects();
     }
 
-    /// Removes a member and stops its process. Its status entry and configuration file then refer to an earlier member.
+    /// Removes the member at `slot` and stops it. Marks its status entry and configuration file as a removed member's.
     fn remove_member(&mut self, slot: usize) {
         if self.members[slot].role == Role::None {
             return;
@@ -221,7 +221,7 @@ impl World {
     }
 
     /// Whether so many voters have lost their data that quorum can never return. An initial member that never had data
-    /// but is configured as started counts as lost.
+    /// also counts as lost if its configuration is [`File::Started`], because it cannot start without data.
     pub fn is_quorum_permanently_lost(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {

@@ -139,7 +139,7 @@ impl World {
         self.step_if(self.kube.bad != bad, |world| world.kube.bad = bad)
     }
 
-    /// Writes the StatefulSet for the operator. A template that was built from a stale cache may already be outdated.
+    /// Stores the operator's StatefulSet. Its template counts as outdated if the operator's cache missed an edit.
     pub fn write_stateful_set(&mut self, set: StatefulSetState) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {

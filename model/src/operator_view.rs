@@ -46,7 +46,8 @@ pub struct OperatorView {
 }
 
 impl OperatorView {
-    /// Observes `world`. The operator contacts members at the cached pods' addresses, and fails for `unreachable`.
+    /// Builds the operator's view of `world`. A member responds only if it runs in the pod that the operator has
+    /// cached, and its ordinal is not `unreachable`.
     #[must_use]
     pub fn from_world(world: &World, age: StateAge, unreachable: Option<usize>) -> Self {
         let kube = *world.cached_kube();

@@ -18,7 +18,7 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PassOutcome {
-    /// The pass completes. The operator does not remember whether its action succeeded, so this covers both cases.
+    /// The pass completes. This also covers a failed action, because the operator does not remember the result.
     Whole,
     /// The API server rejects every write except the status.
     NotDeclared,
@@ -202,7 +202,7 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
     }
 }
 
-/// Writes the status, translating the observed member entries to the current members and PVCs.
+/// Writes the status from `decision` to `after`. Marks entries whose member or PVC has gone since it was observed.
 fn write_status(before: &World, after: &mut World, decision: &Decision) {
     for slot in ordinals() {
         let mut record = decision.records[slot];

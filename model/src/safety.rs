@@ -63,7 +63,7 @@ pub enum BrokenRule {
     /// A member of an existing cluster is configured to bootstrap, which risks a split brain.
     #[error("member {0} is configured to bootstrap a cluster that already exists")]
     SecondBirth(u8),
-    /// A voter rejoins under its old ID without its Raft log and votes.
+    /// A voter rejoins under its old ID, although it has lost its Raft log and the record of its votes.
     #[error("voter {0} rejoins under its old member ID with an empty data directory")]
     Forgotten(u8),
     /// The cluster does not converge to the spec after faults have stopped.

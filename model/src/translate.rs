@@ -39,7 +39,7 @@ pub struct Translator {
 struct SlotFixtures {
     ordinal: u32,
     name: String,
-    /// The current member's ID. It is always the bootstrap ID, so that initial and later members look the same.
+    /// The member ID at this ordinal. Members that join later get the bootstrap ID too, so they look like initial ones.
     id: u64,
     peer_url: String,
     client_url: String,

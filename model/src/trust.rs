@@ -1,8 +1,8 @@
-//! Model check of certificate rotation: no TLS connection is rejected in any order of events, within bounds.
+//! Model-checks certificate rotation: within the bounds, no order of events may cause a rejected TLS connection.
 //!
-//! Secret volumes update late, members restart at any time, and the user may replace the CAs or supply an external
-//! certificate at any time. Members' files lag by any amount; the user's lag by less than the time that clients are
-//! given to pick up a new CA.
+//! Members may restart at any time, and the user may replace the CAs or supply an external certificate at any time.
+//! Mounted Secrets update late: after any delay for members, and for the user within the time that the operator gives
+//! clients to pick up a new CA.
 //!
 //! The operator's real code decides each step, on real certificates. A state records only the signer of each
 //! certificate, so equivalent states are merged. Expiry and renewal are tested in the operator instead.
@@ -282,7 +282,7 @@ impl<'a> CertificateFixtures<'a> {
     }
 
     /// Whether the CA bundles of `next` accept the server and peer certificates of `shown`. The peer client certificate
-    /// cannot be observed, but changes together with them.
+    /// is not checked: it cannot be observed, but it changes together with the other two.
     fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
         let (shown, next) = (&self.sets[shown], &self.sets[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)

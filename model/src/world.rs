@@ -1,7 +1,7 @@
 //! The model's state space: an abstract etcd cluster and its Kubernetes objects.
 //!
-//! It holds only what can affect the planner. IDs, UIDs and times are reduced to relations (the current member's, or an
-//! earlier member's), which keeps it finite. Equal states have the same successors.
+//! A state holds only what can affect the planner. To stay finite, the model replaces IDs, UIDs and times with
+//! relations, such as "belongs to an earlier member". Equal states have the same successors.
 
 /// The number of ordinals in the model, and so the largest cluster size.
 pub const MAX_MEMBERS: usize = 5;
@@ -162,9 +162,9 @@ pub struct KubeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StaleCache {
     pub kube: KubeState,
-    /// For each ordinal, whether the live pod is still the cached one, or still absent.
+    /// For each ordinal, whether the cache is right about the pod: it is the same pod, or is absent in both.
     pub same_pod: [bool; MAX_MEMBERS],
-    /// For each ordinal, whether the live PVC is still the cached one, or still absent.
+    /// For each ordinal, whether the cache is right about the PVC: it is the same PVC, or is absent in both.
     pub same_claim: [bool; MAX_MEMBERS],
     /// Whether the pod template has been edited since the cache froze.
     pub edited: bool,
@@ -241,7 +241,7 @@ impl World {
         }
     }
 
-    /// Returns the state after `change`, or `None` if the step is not enabled.
+    /// Returns a copy of this state with `change` applied, or `None` if `is_enabled` is false.
     pub fn step_if(&self, is_enabled: bool, change: impl FnOnce(&mut Self)) -> Option<Self> {
         is_enabled.then(|| {
             let mut world = *self;

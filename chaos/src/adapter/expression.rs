@@ -105,8 +105,8 @@ impl Expression {
     }
 }
 
-/// Converts JSON to a CEL value. The library's conversion makes positive numbers unsigned, and CEL cannot add 1 to
-/// those.
+/// Converts JSON to a CEL value with signed integers. The CEL library's own conversion makes positive numbers unsigned,
+/// and CEL cannot add a signed literal such as `1` to an unsigned number.
 #[expect(clippy::disallowed_types, reason = "CEL maps require it; adapters only run in real time")]
 fn json_to_cel(value: &Value) -> Cel {
     match value {

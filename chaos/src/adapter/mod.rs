@@ -88,7 +88,7 @@ pub enum ImageBehavior {
 }
 
 impl ClusterChange {
-    /// Returns the key under `change` in the adapter file, which is also the placeholder for the new value.
+    /// Returns this setting's key under `change` in the adapter file. The new value's placeholder has the same name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -80,7 +80,7 @@ impl FaultInjector {
         result.map_err(|failed| self.add_error_context(failed, &fault))
     }
 
-    /// Ends a fault that has a duration or that waits for an operator call.
+    /// Undoes the active `fault` on `victim`. Applies to faults that have a duration or wait for an operator call.
     ///
     /// # Errors
     /// Fails if the fault cannot be undone.
@@ -129,7 +129,7 @@ impl FaultInjector {
         }
     }
 
-    /// Adds the world's name and the fault's sentence to a `CannotDo` error.
+    /// Adds the world's name and the fault's scenario text to a `CannotDo` error. Other errors are returned unchanged.
     fn add_error_context(&self, failed: WorldOperationError, fault: &Fault) -> WorldOperationError {
         match failed {
             WorldOperationError::CannotDo { what: hint, .. } => WorldOperationError::CannotDo {

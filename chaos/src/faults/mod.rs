@@ -51,7 +51,7 @@ pub struct FaultDefinition {
     /// <call>` the operator call that triggers it, `<peer>` the other end of a link, and `<delay>` and `<factor>` its
     /// strength.
     pub words: &'static str,
-    /// The sentence's older wording, which still parses. The fault's name, and thus its random choices, derive from it.
+    /// An earlier wording of `words` that still parses. If set, it determines the fault's name and random choices.
     pub older_words: Option<&'static str>,
     /// A description of the causes of this fault in real clusters.
     pub cause: &'static str,
@@ -66,10 +66,10 @@ pub struct FaultDefinition {
     pub damage: Option<DamageKind>,
     /// Whether the fault is CPU-intensive to simulate, so that generators keep it short.
     pub is_expensive: bool,
-    /// Whether the fault can be injected into this victim now. A fault without a target gets the default victim.
+    /// Whether the fault can be injected into the victim now. Receives the default victim if the fault has no target.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Returns the name of an additional situation that a campaign must reach with this fault at the given operator
-    /// call.
+    /// Returns the name of a coverage situation, such as a stale read, that a fuzzing campaign must reach with this
+    /// fault. The argument is the operator call that triggers the fault.
     pub meets: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. It must register its cleanup before it takes effect.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
@@ -112,7 +112,7 @@ fn ready_future(done: WorldResult) -> BoxFuture<'static, WorldResult> {
 }
 
 impl FaultDefinition {
-    /// Returns the name used in reports: the original sentence without its target and duration.
+    /// Returns the name used in reports: the fault's scenario text, as first worded, without target and duration.
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.original_words().replace("its <nth> <call>", "a call");
@@ -257,22 +257,22 @@ impl Fault {
         Self { lasts: self.duration().map_or(self.lasts, |_| span), ..self }
     }
 
-    /// Returns this fault triggered by the operator's `nth` `call`. Has no effect if it waits for no call.
+    /// Returns this fault, set to fire at the `nth` operator call of kind `call`. Only affects call-triggered faults.
     #[must_use]
     pub fn at(self, nth: u32, call: OperatorCall) -> Self {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether the fault picks its victim at injection time. If there is none yet, a scheduled fault waits and an
-    /// immediate one is reported as untested; neither fails the run.
+    /// Whether the fault picks its victim when it is injected. If no victim exists then, a scheduled fault waits for
+    /// one, and an immediate fault is reported as untested. Neither case fails the run.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any)
             || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
-    /// Derives the seed for the random choices of the `nth` fault of this kind in a run. It is independent of time and
-    /// of other kinds, so that most shrinking steps keep the same choices.
+    /// Derives the seed for the `nth` fault of this kind from the seed `run`. The result does not depend on time or on
+    /// other kinds of fault, so the fault usually makes the same random choices while a failing scenario is shrunk.
     pub fn derive_seed(&self, run: Seed, nth: u64) -> Seed {
         run.derive("faults").derive(&self.kind()).derive(&nth.to_string())
     }
@@ -285,7 +285,7 @@ impl Fault {
     }
 }
 
-/// Prints the sentence. `{:#}` prints its original wording, which keeps the trace hashes of recorded runs valid.
+/// Prints the fault as scenario text. `{:#}` prints the original wording, so that recorded trace hashes stay valid.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;

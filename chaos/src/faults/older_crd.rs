@@ -22,8 +22,8 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Earlier CRD revisions from the history of `etcdcluster-crd.yaml`, with the fields that each lacks. A revision also
-/// lacks the fields of all later entries. Fields that it preserves as unknown are not listed.
+/// Earlier revisions of `etcdcluster-crd.yaml`, each with the fields that the API server prunes under it. A revision
+/// also lacks the fields of all later entries. Fields that a revision preserves as unknown are not listed.
 const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
@@ -183,7 +183,7 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// Returns a merge patch with the pruned spec fields that `before` has and `now` lacks, if there are any.
+/// Returns a merge patch that restores from `before` the spec fields that `revision` pruned from `now`, if any.
 fn lost_fields_patch(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {

@@ -1,7 +1,7 @@
 //! Imitates a different operator version by rewriting the API traffic of a second instance of this operator.
 //!
-//! That instance writes different pod templates with a lower rendering number. It reads its own writes back unchanged,
-//! and sees those of the main operator as different and newer.
+//! The second instance appears to write different pod templates, with a lower rendering number (template version). It
+//! reads its own templates back unchanged, and sees the main operator's templates as different and newer.
 //!
 //! Invariant: only StatefulSets and pods are rewritten.
 
@@ -72,7 +72,7 @@ fn rewrite_body(call: &OutgoingCall, direction: Direction, body: &[u8]) -> Optio
     Some(json.to_string().into())
 }
 
-/// Shifts the grace period, template hash and rendering number of an object. Absent fields stay absent.
+/// Alters the grace period, template hash and rendering number in a written object, and reverts that in a read object.
 fn rewrite_object(object: &mut Value, direction: Direction) {
     let step = match direction {
         Direction::Written => 1,

@@ -65,8 +65,8 @@ pub struct History {
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
-    /// The highest revision that clients received in earlier histories of the same data, such as before a restore; 0 if
-    /// none.
+    /// The highest revision that clients received from this cluster before this history began, such as before a
+    /// restore. It is 0 if there was no earlier history.
     pub after: i64,
     /// The time at which the clients started.
     pub began: Duration,
@@ -81,8 +81,8 @@ pub struct HistorySummary {
     /// Reads that received a response.
     pub reads: u64,
     pub failed_reads: u64,
-    /// Longest time without an acknowledged write, between the first one and the end of traffic.
-    /// If no write was acknowledged, the whole duration of the traffic.
+    /// The longest time without an acknowledged write, measured from the first acknowledged write to the end of
+    /// traffic. If no write was acknowledged, this is the whole duration of the traffic.
     pub longest_stall_ms: u64,
     /// Operations on shared keys that received a response. They are not counted as writes or reads.
     #[serde(default)]

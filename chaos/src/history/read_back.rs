@@ -23,7 +23,7 @@ const RULE_NAME: &str = "every acknowledged write is readable";
 pub struct ReadBackReport {
     /// The number of writes that were found at their revision.
     pub found: u64,
-    /// The number of writes whose revision is compacted and whose key has their value or a later one.
+    /// The number of writes whose revision is compacted, but whose key still has the written value or a later one.
     pub compacted: u64,
     /// One violation for each missing write.
     pub lost: Vec<Violation>,

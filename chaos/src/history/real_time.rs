@@ -21,7 +21,8 @@ struct CompletedOperation {
     writes: bool,
 }
 
-/// Returns a violation for each operation whose revision is too low for the operations that ended before it.
+/// Returns a violation for each operation whose revision is lower than that of an operation that ended before it began.
+/// For a write, an equal revision is a violation too.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let operations = completed_operations(history);

@@ -16,12 +16,12 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The most that one gap between acknowledged writes counts towards [`DELIVERY_TIMEOUT`]. During an outage the watcher
-/// may have no member to connect to.
+/// A gap between two acknowledged writes counts towards [`DELIVERY_TIMEOUT`] for at most this long. A longer gap
+/// indicates an outage, during which the watcher may have no member to connect to.
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
-/// Like [`check`], but outages do not count against the watcher. The result is undecided if the
-/// watcher never started to watch although the cluster served other clients.
+/// Like [`check`], but does not count cluster outages towards the delivery timeout. The result is undecided if the
+/// cluster served other clients but the watcher never started to watch.
 #[must_use]
 pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
     let mut findings = CheckResults::default();
@@ -39,7 +39,8 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
     findings
 }
 
-/// Returns the last acknowledged write after which the cluster has served clients for [`DELIVERY_TIMEOUT`].
+/// Returns the last write that the watcher must have received by `now`. A write is due once the cluster has served
+/// clients for [`DELIVERY_TIMEOUT`] after acknowledging it.
 fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
@@ -49,7 +50,7 @@ fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     })
 }
 
-/// Whether the watcher has yet to start, or to receive a write that was acknowledged by `until`.
+/// Whether the watcher lacks a write acknowledged by `until`, or has not started despite acknowledged writes.
 #[must_use]
 pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
     match received.since {

@@ -9,7 +9,7 @@ use crate::{
     observation::{Condition, ObservedCluster},
 };
 
-/// Reads the adapter's fields from `object`. `usual` supplies the conventional ones: metadata, phase and conditions.
+/// Returns `usual` with the fields that `adapter` reads from `object`. `usual` supplies metadata, phase and conditions.
 pub(super) fn parse_with_adapter(
     adapter: &Adapter,
     object: &DynamicObject,

@@ -19,7 +19,7 @@ use crate::{
     targeting::DamageKind,
 };
 
-/// The time for which an EtcdBackup may remain after retention has pruned it from the store.
+/// How long an EtcdBackup object may still exist after retention has deleted its backup from the store.
 const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub struct BackupsMatchMetadata {
     required: BTreeMap<String, Option<AppliedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
-    /// The time since which each EtcdBackup has been missing from its store, by UID.
+    /// When each EtcdBackup's backup was first found missing from the store, by EtcdBackup UID.
     missing_since: BTreeMap<String, Duration>,
     is_store_damaged: bool,
 }
@@ -125,8 +125,8 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, at)
     }
 
-    /// Returns the ID of the cluster that replaced `of`, if `revision` belongs to it. A replacement's revisions start
-    /// above those of the replaced cluster.
+    /// Returns the ID of the etcd cluster that replaced cluster `of` and had started by `revision`, if there is one. A
+    /// replacement is recognized by its first revision, which is above every revision of the replaced cluster.
     fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);

@@ -1,9 +1,9 @@
-//! Invariant: the operator never reduces the number of voters that have the data below the desired size, or further if
-//! it is already lower.
+//! Invariant: the operator never reduces the number of voters that have the data to less than the desired size. If that
+//! number is already below the desired size, the operator does not reduce it further.
 //!
-//! A voter has the data while its volume has its data directory, running or not. If its PVC is being deleted, it has
-//! the data until its pod is gone. A cluster scaled to 0 keeps every copy, except those that would be lost with their
-//! pods anyway.
+//! A voter has the data while its data directory exists, whether or not the voter is running. If its PVC is being
+//! deleted, the voter has the data until its pod is gone. A cluster scaled to 0 keeps every copy, except the copies
+//! that would be lost with their pods anyway.
 //!
 //! Source: etcd documentation, "Failure modes": acknowledged writes survive as long as a majority of the disks does.
 //! Checking quorum is not enough, because removing a member before its replacement has the data also costs a copy.

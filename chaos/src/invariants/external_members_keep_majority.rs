@@ -22,7 +22,7 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The voters that have already been checked.
     voters: BTreeSet<u64>,
-    /// Whether the annotation named all original voters when the membership was last seen, or at any time since.
+    /// Whether `remove-members` has named all original voters at any time since the last observed member list.
     was_approved: bool,
 }
 

@@ -1,8 +1,8 @@
-//! Selects member lists that never go back in time, for invariants that compare consecutive memberships.
+//! Selects a member list that is at least as new as the previous one, for invariants that compare consecutive lists.
 //!
-//! A member reports its applied index before its list, so the list may be newer than the index, and the indexes of two
-//! members cannot be compared. A list is known not to be older only if it follows a linearizable read or comes from the
-//! same member.
+//! A list qualifies only if it follows a linearizable read, or comes from the same member as the previous list. Applied
+//! indexes cannot order the lists of two members: a member reports its index first, so its list may be newer than its
+//! index.
 
 use crate::{
     Observation,
@@ -16,7 +16,7 @@ pub(super) struct MembershipTracker {
 }
 
 impl MembershipTracker {
-    /// Returns the next member list, or `None` if no reported list is known to be at least as new as the last one.
+    /// Returns a list from `observed` that is known to be no older than the list returned last, or else `None`.
     pub(super) fn next_list<'a>(&mut self, observed: &'a Observation) -> Option<&'a MemberList> {
         let sources = || observed.members().filter(|member| member.list.is_some());
         let is_linearizable =

@@ -60,8 +60,8 @@ pub trait Invariant {
     /// Checks the next observation. Returns a description of the violation, if any.
     fn judge(&mut self, observed: &Observation) -> Option<String>;
 
-    /// Adapts the rule to damage that a fault has done. Returns `false` if the damage itself can
-    /// break the rule, so that a violation would say nothing about the operator.
+    /// Adapts the rule to damage that a fault has done, and returns whether the rule still applies. It does not apply
+    /// if the damage alone can break it, because a violation would then say nothing about the operator.
     fn allow_for(&mut self, _damage: DamageKind) -> bool {
         true
     }
@@ -82,7 +82,7 @@ impl ConditionTimer {
         (self.since, self.is_reported) = (None, false);
     }
 
-    /// Records that the condition holds at time `at`. Describes its duration the first time that it exceeds `allowed`.
+    /// Records that the condition holds at `at`. Returns a message the first time it has held longer than `allowed`.
     fn check_duration(&mut self, allowed: Duration, at: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);

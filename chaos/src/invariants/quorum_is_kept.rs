@@ -34,7 +34,7 @@ pub struct QuorumIsKept {
     last_listed: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
-    /// By pod name, the ID of the member that last answered and the container instance it ran in.
+    /// The member ID and container instance from each pod's most recent etcd response, by pod name.
     instances: BTreeMap<String, (u64, ContainerInstance)>,
     /// The container instances that ran at the last observation, with the time each was first seen running.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
@@ -44,7 +44,7 @@ pub struct QuorumIsKept {
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
-    /// Voter changes with too few live voters so far. Later observations may still find enough.
+    /// Changes of the voter set for which no live quorum has been seen yet. Later observations may still show one.
     pending: Vec<VoterChange>,
 }
 
@@ -59,8 +59,8 @@ struct VoterChange {
     to: BTreeSet<u64>,
     /// The pods that were running when the change was seen, with their container instances.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The new voters seen alive, accumulated over observations: the next voter to be removed may be gone by the time
-    /// another one has a leader again and answers.
+    /// The voters of the new membership that have been seen alive. The set accumulates over observations, because one
+    /// voter may already be removed by the time another voter has a leader again and responds.
     alive: BTreeSet<u64>,
 }
 
@@ -129,8 +129,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Rechecks the pending voter changes against a new observation, and returns a violation if one still lacks a live
-    /// quorum and cannot be given more time.
+    /// Updates the pending voter changes with the members seen alive, and returns a violation for one without a live
+    /// quorum. A change stays pending instead if its timeout has not passed and a running voter has yet to respond.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,
@@ -159,7 +159,8 @@ impl QuorumIsKept {
         found
     }
 
-    /// Returns the learners that started recently. Any of them that was promoted must have caught up.
+    /// Returns the learners that started within [`MEMBERSHIP_CHANGE_TIMEOUT`]. They count as alive once promoted,
+    /// because etcd promotes only learners that have caught up.
     fn recently_started_learners(&self, now: Duration) -> BTreeSet<u64> {
         let ran = self.ran.iter().map(|((pod, _), at)| (pod, at));
         let young = ran.chain(self.fresh.iter().map(|((pod, _), at)| (pod, at)));
@@ -199,7 +200,7 @@ impl QuorumIsKept {
         silent.any(|id| change.to.contains(id))
     }
 
-    /// Returns the members that do not answer and have restarted since they last did.
+    /// Returns the members that do not respond and whose container has restarted since their last response.
     fn track_restarted_members(&mut self, observed: &Observation) -> Vec<u64> {
         let mut restarted = Vec::new();
         for pod in observed.all_pods().filter(|pod| pod.running) {

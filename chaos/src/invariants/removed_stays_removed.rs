@@ -15,7 +15,7 @@ use super::{ConditionTimer, Invariant, membership::MembershipTracker};
 pub use crate::compat::invariants_removed_stays_removed::*;
 use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
 
-/// How long the operator has to stop a removed member that the kubelet restarted and that leads its own cluster.
+/// How long a removed member may serve clients as leader of its own cluster, after the kubelet has restarted it.
 pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
     /// Tracks how long a removed member has been serving its own cluster.
     alone: ConditionTimer,
-    /// When a quorum recovery began that has not added a member yet.
+    /// When the current quorum recovery began. `None` once the recovered cluster has added a member.
     recovering_since: Option<Duration>,
 }
 

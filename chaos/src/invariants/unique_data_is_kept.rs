@@ -49,7 +49,7 @@ impl Invariant for UniqueDataIsKept {
 }
 
 impl UniqueDataIsKept {
-    /// Once the recovered cluster has its single voter, records all other members as left behind.
+    /// Moves all members but the survivor from `chosen_from` to `left_behind`, once the survivor is the only voter.
     fn record_left_behind(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {

@@ -43,7 +43,8 @@ impl Interceptor for ReadsAnyMember {
     }
 }
 
-/// The mutant behind both `reads-any-member` and `follows-any-member`: it affects snapshots and the log archiver alike.
+/// Makes the agent read from a member without checking that it is up to date. Implements both `reads-any-member`
+/// (snapshots) and `follows-any-member` (the log archiver).
 pub(super) fn reads_any_member() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }

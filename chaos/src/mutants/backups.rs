@@ -1,4 +1,4 @@
-//! Planted bugs in backup and restore. [`super::table`] lists the others.
+//! Planted bugs in backup and restore. Those in cluster management are in [`super::table`].
 
 use serde_json::{Value, json};
 

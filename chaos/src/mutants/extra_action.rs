@@ -54,7 +54,7 @@ pub enum ExtraAction {
     MakeAnew,
     /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
     GiveWord(String, String),
-    /// Creates an EtcdBackup or, if it exists, marks it as the pre-restore backup for this restore request.
+    /// Creates an EtcdBackup. If that EtcdBackup already exists, annotates it as this restore request's safety backup.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),
@@ -153,7 +153,7 @@ async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &s
     .await
 }
 
-/// Calls `send` with the ID of `member` on each other member, until one accepts the request.
+/// Looks up the ID of `member` and calls `send` with it on each of the other members, until one call succeeds.
 async fn call_via_other_member(
     operator: &Operator,
     seen: &ObservedObjects,

@@ -127,8 +127,8 @@ fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
 
-/// Takes the pre-restore backup after the restore. The annotation is added only once the backup is complete, because
-/// the backup agent would otherwise not take it.
+/// Takes the pre-restore backup too late, after the restore. Annotates the backup as pre-restore only once it is
+/// complete, because the backup agent would not take an annotated backup at this point.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     completed_restore(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
@@ -141,7 +141,7 @@ pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraActio
     is_next.then(|| ExtraAction::BackUpFor(request.to_owned()))
 }
 
-/// Requests a completed restore again, as if the leftover annotation still applied.
+/// Requests a completed restore again, by rewriting the restore annotation with the new cluster ID.
 pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     let (id, backup) = completed_restore(seen)?;
     Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
@@ -159,14 +159,14 @@ pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAc
     (!is_given).then(|| ExtraAction::GiveWord(key.to_owned(), value.to_owned()))
 }
 
-/// Returns all of `status.members`, including external members, while `status.guest` is true.
+/// Returns `status.members`, including external members, if `status.guest` is true. Otherwise returns nothing.
 fn guest_status_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
 }
 
-/// Promotes any healthy learner while the cluster has joined external members.
+/// Promotes any healthy learner while the EtcdCluster is a guest in an external etcd cluster.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
     let mut learners = guest_status_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;

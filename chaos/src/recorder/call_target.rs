@@ -1,6 +1,6 @@
 //! Determines from the request path which objects a call to the API server targets.
 //!
-//! A dry run targets no object. Neither does a call on a collection, unless it is a deletion.
+//! A dry run targets no object. A call on a collection targets objects only if it deletes the collection.
 
 use std::sync::Arc;
 
@@ -22,8 +22,8 @@ impl<'a> CallTarget<'a> {
         Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
 
-    /// Returns the object that the call names or, for a collection deletion, the objects in `selected` (see
-    /// [`deleted_collection`]).
+    /// Returns the objects that `call` targets. This is the object named in its path or, if the path names a
+    /// collection, the objects in `selected` (see [`deleted_collection`]).
     pub(super) fn all_from_call(call: &'a OutgoingCall, selected: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::parse_path(call) {
             Some(target) if target.name.is_empty() => {

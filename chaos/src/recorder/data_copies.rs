@@ -53,8 +53,8 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 }
 
 impl ClusterObjects {
-    /// Collects the objects of the cluster that `object` belongs to by name: as a member's pod or PVC, or because it
-    /// starts with the cluster's name.
+    /// Finds the cluster that the name `object` refers to, and collects that cluster's objects. The name must be that
+    /// of a member's pod or PVC, or start with the cluster's name.
     pub(super) fn for_object(api: &ApiServer, namespace: &str, object: &str) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
@@ -184,8 +184,8 @@ impl ClusterObjects {
         disks.iter().map(inspect).collect()
     }
 
-    /// The name by which the invariants know a volume: that of its PVC, or its own name once another PVC has
-    /// taken that name. Deleting the new PVC does not affect a retained volume of the earlier one.
+    /// Returns the name under which invariants track `volume`. This is its PVC's name, or the PersistentVolume's name
+    /// if a newer PVC has reused the PVC name. Deleting the newer PVC must not count as deleting this retained volume.
     fn volume_label<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
@@ -197,8 +197,8 @@ impl ClusterObjects {
         }
     }
 
-    /// Whether a pod can still mount the volume: its original PVC exists, and so does a matching node, even if it is
-    /// down. A terminating PVC lasts as long as its pod.
+    /// Whether a pod can still mount `volume`: its original PVC exists, and a node (even one that is down) matches its
+    /// node affinity. A terminating PVC counts only while a pod uses it.
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
         let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
@@ -220,10 +220,10 @@ impl ClusterObjects {
     }
 }
 
-/// Whether the member's Raft log has diverged, so that it is not a copy of the data.
+/// Whether the Raft log of `member` has diverged from the others, so that its data does not count as a copy.
 ///
-/// That is so if it lacks a member ID that is listed both by a member that has applied no more entries and by one that
-/// has applied no fewer. An ID never rejoins after removal.
+/// The log has diverged if `member` does not list an ID that two other members do list: one at the same or a lower
+/// applied index, and one at the same or a higher index. A removed ID never rejoins, so `member` should list it too.
 fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);

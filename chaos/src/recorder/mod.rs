@@ -139,7 +139,7 @@ impl CallRecorder {
         Some(self.new_record(call.name.clone(), act, DataPlacement::default()))
     }
 
-    /// Returns the PVCs whose volumes the call would delete, if any, and their cluster's objects.
+    /// Returns the PVCs whose volumes `call` would delete, together with the objects of their cluster.
     fn volumes_deleted_by(
         &self,
         call: &str,
@@ -197,8 +197,8 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs whose volumes are lost when the pods matching `goes` are deleted: the terminating PVCs, or
-    /// every PVC if `all`. Pods that are already terminating do not count.
+    /// Returns the PVCs whose volumes are lost if the pods selected by `goes` are deleted. Considers only terminating
+    /// PVCs, unless `all` is true. Ignores pods that are already terminating.
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
@@ -236,8 +236,8 @@ fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
             .is_ok_and(|sent| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| sent.contains(it)))
 }
 
-/// Whether deleting `owner` deletes `claim` right away. An owner with a finalizer does other work first, such as
-/// removing its member, which is recorded separately.
+/// Whether deleting `owner` immediately garbage-collects the PVC `claim`. False if `owner` has a finalizer: the
+/// operator then does other work first, such as removing the member, and those calls are recorded separately.
 fn is_deleted_with(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()

@@ -65,7 +65,7 @@ pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Opti
     is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
-/// Whether the call may be the one that applies `retentionPolicy: Retain` to a PVC, which does not wait for a pause to end.
+/// Whether `call` may be the PVC patch that applies `retentionPolicy: Retain`. A pause does not forbid that patch.
 fn retains_claim(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
@@ -74,7 +74,7 @@ fn retains_claim(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool 
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
-/// Whether the target is, by name, a member's object or one of the cluster's shared objects.
+/// Whether `target` is named like a member's pod or PVC, or like a shared object of `cluster` such as its Service.
 fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let rest = target.name.strip_prefix(cluster).unwrap_or(" ");

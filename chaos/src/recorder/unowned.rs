@@ -1,7 +1,8 @@
-//! Detects objects that belong to no cluster, even if their names suggest one.
+//! Detects objects that belong to no cluster, even if they are named like a cluster's objects.
 //!
-//! An object belongs to a cluster through an owner reference, or through a label with the UID of an existing cluster or
-//! of one whose volumes it adopts. A StatefulSet's PVCs have neither, so they are matched by the claim template's name.
+//! An object belongs to a cluster if it has an owner reference to the cluster, or a label with the cluster's UID. The
+//! label may also hold the UID of an earlier cluster whose volumes this cluster adopts. A StatefulSet's PVCs have
+//! neither marker, so they are matched by the claim template's name.
 
 use std::sync::Arc;
 

@@ -81,8 +81,8 @@ impl FaultTarget {
         matches!(self, Self::Any | Self::OrAny(_))
     }
 
-    /// Returns the members that this target can select, best first. For targets that [accept any
-    /// member](Self::accepts_any), `choice` rotates the equally good ones.
+    /// Returns the members that this target can select, most preferred first. If the target
+    /// [accepts any member](Self::accepts_any), `choice` decides which of the equally preferred members comes first.
     #[must_use]
     pub fn ranked_victims(self, observed: &Observation, choice: u64) -> Vec<FaultVictim> {
         let rotated = |mut victims: Vec<FaultVictim>| {
@@ -142,13 +142,13 @@ impl FaultTarget {
         }
     }
 
-    /// Resolves the network link between this target and `other`: a victim whose `peer` is a different pod.
+    /// Selects the two ends of a network link: a victim for `self`, whose `peer` is a different pod for `other`.
     #[must_use]
     pub fn find_link(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
         self.choose_link(other, observed, 0)
     }
 
-    /// Like [`FaultTarget::find_link`], with the `choice` of [`FaultTarget::ranked_victims`].
+    /// Like [`FaultTarget::find_link`], but `choice` breaks ties, as in [`FaultTarget::ranked_victims`].
     #[must_use]
     pub fn choose_link(
         self,
@@ -189,7 +189,7 @@ fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
 }
 
 impl FaultVictim {
-    /// Returns the running pod that currently has this victim's name, with its peer resolved in the same way.
+    /// Looks up this victim and its peer by pod name in `observed`. Returns `None` if either has no running pod.
     #[must_use]
     pub fn current_pod(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
@@ -210,8 +210,9 @@ impl fmt::Display for FaultVictim {
 
 /// Whether the membership lists the pod's member as a learner.
 ///
-/// Learners rarely respond: one that received a snapshot serves clients only after publishing its name, and is a voter
-/// by then. An unstarted member has no name, so it matches any pod whose name is not listed.
+/// Uses the member list because learners rarely respond. A learner that received a snapshot serves clients only after
+/// it has published its name, and by then it is a voter. An unstarted member has no name yet, so it is matched to any
+/// pod whose name is not in the list.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);

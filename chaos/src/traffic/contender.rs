@@ -1,7 +1,7 @@
 //! Clients that compete for a few shared keys with transactions, deletes and leases.
 //!
-//! They all send at the same instant, once per round. Requests take milliseconds, so at these rates
-//! they would hardly ever overlap otherwise.
+//! All clients send at the same instant, once per round. Otherwise their requests would hardly ever overlap, because
+//! the request rate is low and each request takes only milliseconds.
 
 use std::{
     sync::{
@@ -27,14 +27,14 @@ use crate::history::{History, Operation, Request, Response};
 
 pub(super) const CONTENDER_COUNT: u32 = 3;
 
-/// A week. The checker assumes that no lease expires during a history.
+/// The TTL of every lease: one week, because the checker assumes that no lease expires during a history.
 const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 /// etcd's error message for a lease that does not exist.
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
 /// Returns the interval between rounds of competing requests, or `None` for traffic without writes. To keep the cost
-/// low, there is one request per two single-writer puts and at most one round per `rates.per`.
+/// low, the clients send one request for every two puts in `rates`, and at most one round every `rates.per`.
 pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
     Some((rates.per * 2 * CONTENDER_COUNT).checked_div(rates.puts)?.max(rates.per))
 }

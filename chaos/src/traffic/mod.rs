@@ -53,8 +53,8 @@ pub struct TrafficRates {
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     pub keys: u32,
-    /// Selects the key prefix. Traffic that restarts on the same data uses a new number, because its history lacks the
-    /// earlier writes.
+    /// The number of this history, which selects the key prefix. Traffic that restarts on existing data needs a new
+    /// number, because its history does not contain the earlier writes to the old keys.
     pub history: u32,
 }
 
@@ -145,14 +145,14 @@ impl Traffic {
         contenders.collect()
     }
 
-    /// Limits how clients remove shared keys. Call it right after [`Traffic::start`]: a lease that
-    /// a client already holds is still used and revoked.
+    /// Sets whether clients may remove shared keys by deletes or lease revocations. Call it right after
+    /// [`Traffic::start`], because a client that already holds a lease still uses and revokes it.
     pub fn allow_removals(&self, removals: AllowedRemovals) {
         *self.removals.lock() = removals;
     }
 
-    /// Multiplies the configured request rate by `factor` from each client's next operation on. Response times still
-    /// limit the rate.
+    /// Multiplies the configured request rate by `factor`, starting with each client's next operation. Slow responses
+    /// can keep the actual rate lower.
     pub fn set_rate_multiplier(&self, factor: u32) {
         self.factor.store(factor.max(1), Relaxed);
     }

@@ -6,7 +6,7 @@
 use super::{SplitMix64, key_prefix};
 use crate::history::{Operation, Request, Response};
 
-/// The number of shared keys. Fewer than there are clients, so that every round has a conflict.
+/// The number of shared keys. There are fewer keys than clients, so that two clients conflict in every round.
 const SHARED_KEY_COUNT: usize = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,8 +19,8 @@ use crate::{
     targeting::{CallTiming, OperatorCall},
 };
 
-/// Decides how a fault treats a call to the API server. The flag is true for every second call, for faults that let
-/// some calls through.
+/// Decides how a fault treats a call to the API server. The `bool` is true on every second call, so that a fault can
+/// let half of the calls through.
 type FaultRule = Box<dyn Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send>;
 
 /// Intercepts the operator's calls to inject faults and record forbidden requests.
@@ -49,7 +49,7 @@ struct InterceptorState {
 struct ActiveRule {
     number: u64,
     rule: FaultRule,
-    /// The trace in which to record rejected or unanswered calls, which nothing else would log.
+    /// The trace that records the calls which this rule rejects or leaves unanswered. Nothing else logs those calls.
     trace: Option<Trace>,
 }
 
@@ -133,9 +133,10 @@ impl Interceptor for OperatorInterceptor {
 
     /// Redirects watches and paginated lists to the stale API server.
     ///
-    /// A lagging server serves stale watches, and stale lists to clients that accept any version, as Go informers do.
-    /// Requests for the latest version are quorum reads (Kubernetes documentation, "Kubernetes API concepts", semantics
-    /// of `resourceVersion`). The operator's caches request the latest version, but are tested against the harder case.
+    /// A lagging server serves stale watches. It serves stale lists only to clients that accept any version, such as Go
+    /// informers; a list at the latest version is a quorum read (Kubernetes documentation, "Kubernetes API concepts",
+    /// semantics of `resourceVersion`). The operator lists at the latest version, but gets stale lists as a harder
+    /// test.
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
         if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
             return None;
@@ -194,7 +195,7 @@ impl InterceptorState {
         }
     }
 
-    /// Advances the pending kills, and returns whether to kill the operator before or after this call, if at all.
+    /// Counts `call` towards the scheduled operator kills. Returns the timing of the kill that is due, if any.
     fn take_due_kill(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {

@@ -43,7 +43,7 @@ pub const BACKUP_PVC_NAME: &str = "backups";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetworkFault {
-    /// Packets to the member, from it, or both are dropped.
+    /// Packets are dropped: those sent to the member if `to` is true, and those sent by it if `from` is true.
     Lost { to: bool, from: bool },
     /// Packets are delayed. Lost ones are retransmitted and arrive late.
     Late,
@@ -103,8 +103,8 @@ pub trait World: Send + Sync {
         None
     }
 
-    /// Returns the in-process state of the member in each of these pods (by UID), where the user can reach it. `None`
-    /// if members must be queried over the network.
+    /// Reads the state of the etcd member in each pod (given by UID) directly from the simulation. An entry is `None`
+    /// if the user cannot reach that member. Returns `None` if this world's members must be queried over the network.
     fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }
@@ -112,7 +112,7 @@ pub trait World: Send + Sync {
     /// Returns the operator's calls to Kubernetes and etcd so far, or `None` if they are not counted.
     fn calls(&self) -> Option<CallCounts>;
 
-    /// Returns why the operator exited, unless a fault stopped it deliberately.
+    /// Returns why the operator exited unexpectedly, or `None` if it is running or a fault stopped it.
     fn crashed(&self) -> Option<String>;
 
     /// Whether the operator was killed and has not restarted yet.

@@ -20,7 +20,7 @@ pub trait OperatorUnderTest: Send + Sync {
     /// Returns the counter of the operator's calls, across restarts.
     fn counter(&self) -> &CallCounter;
 
-    /// Returns why the operator exited, unless a fault stopped it deliberately.
+    /// Returns why the operator exited unexpectedly, or `None` if it is running or a fault stopped it.
     fn crashed(&self) -> Option<String>;
 
     /// Whether the operator was killed and has not restarted yet.
@@ -42,7 +42,7 @@ pub trait ExternalOperator {
     /// Returns the operator's most recent output lines, across restarts.
     fn last_lines(&self) -> Vec<String>;
 
-    /// Starts a second instance of the operator, from the other build if `another_build`.
+    /// Starts a second operator instance. If `another_build` is true, it runs a different build of the operator.
     ///
     /// # Errors
     /// Fails if no other build is configured.

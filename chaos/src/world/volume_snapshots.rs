@@ -14,9 +14,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// When a volume has more snapshots than this, every second one is dropped.
 const MAX_SNAPSHOTS: usize = 8;
 
-/// The minimum number of voters for a snapshot to be taken. A member rolled back to when it was the only voter would
-/// elect itself and serve stale data before any operator could act. With two voters, its synced log may still show only
-/// one.
+/// Snapshots are taken only while the cluster has at least this many voters. A member whose log is rolled back to a
+/// single-voter membership would elect itself and serve stale data before any operator could act. Two voters are not
+/// enough, because the synced part of a member's log may still list only one voter.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.

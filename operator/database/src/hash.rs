@@ -82,7 +82,7 @@ async fn hash_kv_with_limit(database: &Database, max_keys: usize) -> Result<KeyH
     Ok(KeyHash { revision, compact_revision: compacted, hash: hasher.finish() })
 }
 
-/// Bitmap, by row number, of the versions up to the compacted revision that are still their key's latest version.
+/// The rows that survive compaction, one bit per row: those up to the compacted revision that are their key's latest.
 #[derive(Debug, Default)]
 struct RetainedVersions {
     bits: Vec<u64>,
@@ -107,8 +107,8 @@ impl RetainedVersions {
         self.bits[at] = if to { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Finds the versions up to `compacted` that are current at `revision`. Each pass over the file covers a range of
-    /// key hashes with at most `max_keys` keys.
+    /// Finds the rows up to revision `compacted` that are still their key's latest version at `revision`. To bound
+    /// memory, reads the file in several passes. Each pass covers a key hash range of at most `max_keys` keys.
     async fn scan(
         database: &Database,
         compacted: i64,

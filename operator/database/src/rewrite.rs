@@ -30,7 +30,8 @@ const EXPIRED_LEASE_TTL: i64 = 60;
 /// Maximum number of leases tracked during a rewrite.
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// Amount added to the last revision if `begin_at` is not above it, so that a wrong clock cannot lower the revision.
+/// If `begin_at` is not above the last revision, the restored cluster starts at the last revision plus this amount. A
+/// wrong clock therefore cannot lower the revision.
 const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -41,7 +42,7 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// When replaying later writes, drop superseded versions up to this revision. `begin_at` drops them all.
+    /// During a replay, drop superseded key versions up to this revision. With `begin_at`, all are dropped.
     pub compact: Option<i64>,
 }
 
@@ -54,7 +55,7 @@ pub enum ReplayEntry {
     Lease(Lease),
 }
 
-/// Opens a stream of the changes after a snapshot, once per pass. Revisions that the snapshot has are skipped.
+/// Opens a stream of the changes after a snapshot. Called once per copy pass; revisions in the snapshot are skipped.
 pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync
@@ -180,7 +181,7 @@ impl PageSink<'_> {
         }
     }
 
-    /// Writes `rows` and `more` in key order. For a duplicate key, the flag in `more` says whether its row wins.
+    /// Merges `rows` and `more` in key order and writes them. If both have a key, `more` wins only if its flag is true.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
@@ -206,12 +207,12 @@ struct Rewriter<'a> {
     later: Option<&'a ReplaySource<'a>>,
     edit: RewriteOptions,
     compacted: i64,
-    /// A compaction revision and the versions up to it that are kept. `None` keeps all versions.
+    /// The revision to compact at, and the key versions that survive the compaction. `None` keeps all versions.
     live: Option<(i64, LiveVersions)>,
 }
 
-/// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. etcd releases
-/// differ on keeping a tombstone at exactly the compaction revision, so both it and the version before it are kept.
+/// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. For a tombstone at
+/// exactly the compaction revision, the previous version is kept too, because etcd releases differ on keeping it.
 type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(version: &KeyAndLease) -> [u8; 16] {
@@ -398,7 +399,7 @@ impl Rewriter<'_> {
 /// The granted TTL in seconds, if known, by lease ID. IDs are unsigned to sort like the `lease` bucket's keys.
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
-/// Records that the output needs the lease `id`, unless it is 0.
+/// Adds the lease `id` to the `leases` that the output needs; 0 means no lease. `to` is only used in the error.
 fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
         return Err(RewriteError::Leases(to));

@@ -1,7 +1,8 @@
 //! Builds a bbolt file from sorted rows.
 //!
-//! Invariants: pages are produced in file order, except for the two meta pages, which are known last. The same rows
-//! give the same bytes. Every branch page has at least two children, because etcd panics when it empties an only child.
+//! Invariants: pages are produced in file order, except for the two meta pages, whose content is known only at the end.
+//! The same rows give the same bytes. Every branch page has at least two children, because etcd panics when it deletes
+//! the last row under a branch's only child.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The `approve` command: lists pending approvals and sets the annotation for one of them.
 //!
-//! Invariant: only an approval that the status currently requests is written, so its consequences have been explained.
+//! Invariant: the command writes only approvals that the status requests, because the status explains their effects.
 
 use std::fmt::Write;
 
@@ -49,7 +49,7 @@ pub fn pending_approvals(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     status.pending_approvals.iter().map(offer).collect()
 }
 
-/// Parses approvals from the commands in condition messages, for an operator or CRD without `status.pendingApprovals`.
+/// Parses pending approvals from condition messages. Used if the operator or CRD lacks `status.pendingApprovals`.
 fn approvals_from_messages(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     let mut offers: Vec<ApprovalRequest> = Vec::new();
     for condition in &status.conditions {
@@ -81,7 +81,7 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
     })
 }
 
-/// Calls [`approve_with_confirmation`] for a caller that has already confirmed.
+/// Like [`approve_with_confirmation`], but does not ask for confirmation or report progress.
 ///
 /// # Errors
 /// See [`approve_with_confirmation`].

@@ -167,7 +167,7 @@ fn load_kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, Kubeco
     Ok(read)
 }
 
-/// Reads one file. As in client-go, an empty value is unset, so that a later file can supply it.
+/// Reads one kubeconfig file. Like client-go, treats an empty value as unset, so that a later file can supply it.
 fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
     let mut read = Kubeconfig::read_from(file)?;
     for value in [&mut read.current_context, &mut read.kind, &mut read.api_version] {

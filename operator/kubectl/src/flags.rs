@@ -45,8 +45,8 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
     Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 
-/// After `shell`, `--as` names an etcd user. This argument has the ID of the global `--as`, so clap uses it instead of
-/// that flag there, and stores its value in [`ConnectFlags`].
+/// Defines `--kube-as`, which replaces the global `--as` in `shell`, where `--as` names an etcd user. It has the same
+/// clap ID as the global flag, so clap overrides that flag and still stores the value in [`ConnectFlags`].
 fn kube_as_arg() -> Arg {
     Arg::new("impersonate")
         .long("kube-as")

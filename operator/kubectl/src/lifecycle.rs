@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::{PluginError, Session, annotate_if_unchanged, kube_error, plugin_patch_params, reject};
 
-/// How often `fence` reads and writes its annotation before it gives up. Every status update is a conflict too.
+/// How many times `fence` tries to update its annotation. Any concurrent status update causes a conflict and a retry.
 const MAX_FENCE_ATTEMPTS: usize = 10;
 
 /// Pauses the cluster, so that the operator makes no changes to it.

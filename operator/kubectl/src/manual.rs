@@ -12,7 +12,7 @@ const RUNBOOKS: [(&str, &str); 5] = [
     ("quorum-loss.md", include_str!("../../../docs/runbooks/quorum-loss.md")),
 ];
 
-/// Empty unless this is a release build.
+/// The URL of the project's repository. It is empty except in release builds.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -40,8 +40,8 @@ pub async fn restore(
 /// Requests an in-place restore to an EtcdBackup, `@REVISION`, `@TIME` or `@latest`, and waits until it is accepted.
 ///
 /// # Errors
-/// When the target cannot be restored, the user does not confirm, another restore is running, or the operator rejects
-/// the request, which is then withdrawn. After a timeout the request stays in place.
+/// Fails if the target cannot be restored, the user does not confirm, another restore is running, or the operator
+/// rejects the request. A rejected request is withdrawn; a request that times out stays in place.
 pub async fn restore_with_timeout(
     session: &Session,
     name: &str,

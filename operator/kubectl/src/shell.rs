@@ -97,7 +97,7 @@ async fn run_ignoring_signals(
     }
 }
 
-/// Checks that the shell's startup files keep `ETCDCTL_ENDPOINTS`; otherwise `etcdctl del` would hit another cluster.
+/// Fails if the startup files of `shell` override `ETCDCTL_ENDPOINTS`, as `etcdctl del` would then hit another cluster.
 async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(), PluginError> {
     let mut probe = Command::new(shell);
     probe

@@ -153,7 +153,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     }
 }
 
-/// Returns the error if no running member responds. They may be healthy: the port forward can be at fault.
+/// Returns the first running member's error if none responds. The fault may lie in the port forward, not the members.
 fn unreachable_reason(explanation: &Explanation) -> Option<&str> {
     let mut running = explanation.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();

@@ -2,8 +2,8 @@
 //! and prunes expired backups.
 //!
 //! Invariants: the backup contains every write that was acknowledged before the agent started. The manifest is written
-//! last. A backup that is already in the store is not taken again. Another cluster's backup is reused only if the
-//! request cannot mean a new one.
+//! last. A backup that is already in the store is not taken again. A backup of the same name from an earlier cluster is
+//! reused only with `--only-found`, or if the EtcdBackup was created within `COPY_DETECTION_PERIOD` of its cluster.
 
 use std::sync::Arc;
 
@@ -87,8 +87,8 @@ async fn take_and_upload(
     })
 }
 
-/// Returns the backup for this EtcdBackup if the store already has it. That happens if an earlier pod's termination
-/// message was lost, or if the EtcdBackup was recreated without its status, together with its cluster.
+/// Returns the backup that `job` requests if the store already has it. This happens if an earlier pod's termination
+/// message was lost, or if the EtcdBackup and its cluster were both recreated and the EtcdBackup lost its status.
 pub(super) async fn find_existing_backup(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -125,17 +125,18 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `taken`, a backup of this cluster with the same name, is the one that `job` requests.
+/// Whether `job` requests the stored backup `taken`, which has the same name and is from the same cluster.
 ///
-/// Both a copied EtcdBackup and one that reuses a name are newer than the stored backup. A reused name asks for the
-/// current data, unless the cluster's `revision` is lower than the backup's.
+/// It does if both have the same request time. A later request either is a copy of the original EtcdBackup or reuses
+/// its name for a new backup. It counts as a copy if `job.only_found` is set, if both are scheduled backups, or if the
+/// cluster's current `revision` is lower than the backup's.
 fn is_same_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
     let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
     let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
     taken.time == job.time || is_copy
 }
 
-/// Whether `taken` was requested before this cluster was created. This excludes a concurrent cluster with the same name.
+/// Whether `taken` was requested before this cluster was created. Rules out a concurrent cluster of the same name.
 fn predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
     taken.time < job.cluster_since.unwrap_or(job.time)
 }
@@ -145,15 +146,17 @@ fn predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
 enum EarlierBackupMatch {
     /// The request refers to the earlier backup.
     Same,
-    /// The request may refer to the earlier backup or reuse its name. A wrong guess would only show during a restore.
+    /// The request may mean the earlier backup or a new one. The backup fails, as a wrong guess would go unnoticed
+    /// until a restore.
     Unclear,
     /// The request reuses the name for a new backup.
     Other,
 }
 
-/// An EtcdBackup that is created within this period after its cluster is assumed to have been copied with it.
+/// An EtcdBackup created less than this long after its EtcdCluster is assumed to be a copy from an earlier cluster.
 const COPY_DETECTION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
-/// An EtcdBackup created more than this long after its cluster is assumed not to be part of a disaster recovery.
+/// An EtcdBackup created at least this long after its EtcdCluster is assumed to request a new backup. Before that, it
+/// could be a copy made during a disaster recovery.
 const DISASTER_RECOVERY_PERIOD: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` requests a backup of the current data, regardless of the backups already in the store.

@@ -64,7 +64,7 @@ pub enum BackupError {
         /// The revision that the linearizable read returned.
         confirmed: i64,
     },
-    /// The store cannot restore the target of the in-place restore that follows this backup.
+    /// This backup precedes an in-place restore, and the store cannot provide that restore's target.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchError>),
     /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.

@@ -24,7 +24,7 @@ const RULE_NAME: &str = "each key behaves like one register";
 /// Limits the search on one key. When it runs out, the check is undecided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchBudget {
-    /// Search steps per operation, so that length alone never exhausts the budget.
+    /// The search steps allowed per operation. The budget grows with the history, so length alone never exhausts it.
     pub steps_per_operation: usize,
 }
 
@@ -35,7 +35,7 @@ impl Default for SearchBudget {
 }
 
 impl SearchBudget {
-    /// Shorter histories get the budget of this many operations.
+    /// The search budget is computed for at least this many operations, even if the history is shorter.
     const MIN_OPERATIONS: usize = 5_000;
 
     fn max_steps(self, operations: usize) -> usize {
@@ -50,7 +50,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     verify(&history.operations(), SearchBudget::default()).into_violations()
 }
 
-/// Checks that the operations on each key are linearizable. No value may be written twice.
+/// Checks that the operations on each key are linearizable. Requires every written value to be unique.
 #[must_use]
 pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
     let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();

@@ -89,7 +89,7 @@ impl<'a> References<'a> {
         uses
     }
 
-    /// Whether a response can depend on this request, given that none returned its value.
+    /// Whether `request` may have affected a recorded response. Assumes that no response returned the value it wrote.
     fn may_depend_on(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

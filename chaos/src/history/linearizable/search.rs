@@ -1,8 +1,9 @@
 //! The search for a valid order of the operations on one key.
 //!
-//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), and one addition for operations
-//! of unknown outcome. Leaving such an operation unused never rules out an order, so a state is skipped if it was
-//! already reached with a subset of them. Orders that use fewer of them are tried first.
+//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), extended for optional operations
+//! (those of unknown outcome). Leaving an optional operation unused never rules out an order. The search therefore
+//! skips a state that it has already reached with a subset of the optional operations used now, and first tries the
+//! orders that use fewer optional operations.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -75,7 +76,7 @@ impl<'a> SearchNode<'a> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Marks as ready every operation that was called before the earliest open deadline.
+    /// Adds to `ready` every required operation that was called no later than the earliest deadline in `ready`.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.admitted) {
             let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
@@ -88,7 +89,7 @@ impl<'a> SearchNode<'a> {
         self
     }
 
-    /// Returns the node after a ready operation, if its response is possible in this state.
+    /// Returns the node that follows the required operation `index`, or `None` if its response is impossible here.
     fn after_required(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
@@ -98,7 +99,7 @@ impl<'a> SearchNode<'a> {
         })
     }
 
-    /// Returns the nodes after each optional operation that was called by `now` and changes the state.
+    /// Returns one successor node for each unused optional request that was sent by `now` and would change the state.
     fn after_optional(
         &self,
         problem: &SearchProblem<'a>,

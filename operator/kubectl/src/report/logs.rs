@@ -86,7 +86,7 @@ async fn fetch_log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous
     log.unwrap_or_else(|failure| format_read_error(&failure))
 }
 
-/// Whether an operator log line, in text or JSON format, is about this cluster or about no cluster.
+/// Whether an operator log line (text or JSON) names this cluster or has no `cluster` field at all.
 fn is_relevant_line(line: &str, namespace: &str, name: &str) -> bool {
     let has_field = |field: &str, value: &str| {
         line.contains(&format!("{field}=\"{value}\""))

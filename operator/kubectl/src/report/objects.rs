@@ -90,7 +90,7 @@ fn to_redacted_yaml(mut object: Value) -> String {
         .unwrap_or_else(|failure| format!("failed to serialize: {failure}\n"))
 }
 
-/// Domains of the annotations that are kept. Other tools may store whole manifests in theirs.
+/// The report keeps only annotations in these domains, because other tools may store whole manifests in annotations.
 const KEPT_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
 /// Container fields that may contain passwords. For the etcd container, only `env` is redacted.

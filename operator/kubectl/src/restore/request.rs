@@ -1,8 +1,8 @@
 //! Submits a restore request and waits for the operator's verdict.
 //!
-//! Invariant: every write has the `resourceVersion` that was last watched as its precondition. The plugin therefore
-//! never removes the annotation after the status has reported a running restore, and watch events that follow a write
-//! are never older than it.
+//! Invariant: every write uses the `resourceVersion` of the last watch event as its precondition. The plugin therefore
+//! never removes the annotation after the status has reported a running restore, and it never reads a state that is
+//! older than its own last write.
 
 use std::time::Duration;
 
@@ -103,7 +103,7 @@ struct RestoreRequest<'a> {
 }
 
 impl RestoreRequest<'_> {
-    /// Withdraws any earlier request, waits until its verdict is gone from the status, and writes the new one.
+    /// Writes the restore annotation. First withdraws any earlier request and waits until its verdict is cleared.
     async fn submit(&mut self) -> Result<(), RequestError> {
         let mut awaits_cleanup = false;
         loop {
@@ -193,7 +193,7 @@ impl RestoreRequest<'_> {
         written.map_err(|error| WaitError::Annotate(error.into()))
     }
 
-    /// Only a 4xx response proves that the API server did not store the request.
+    /// Decides whether the request may have been stored despite `cause`. Only a 4xx response proves that it was not.
     fn classify_submit_error(&self, cause: WaitError) -> RequestError {
         if let WaitError::Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)

@@ -1,11 +1,11 @@
-//! Handles a detached change log: one that cannot be restored yet, because no full backup falls inside it.
+//! Handles a detached change log: one that cannot be restored yet, as no full backup has a revision in its range.
 //!
-//! A busy cluster outruns every full backup: when the upload ends, its revision is too old to watch from, or compacted.
-//! The agent then starts the log at the current revision and keeps writing it while the next backup is taken, so that
-//! this backup falls inside the log however long it takes.
+//! On a busy cluster, a backup's revision can be compacted, or too old to watch from, by the time its upload ends. The
+//! agent then starts the log at the current revision and keeps writing it while the next backup is taken. That backup's
+//! revision is thus in the log's range, however long the backup takes.
 //!
-//! The agent requests a backup by its exit code, and keeps no state between runs. Before it exits, it stores a log file
-//! without writes, which shows the next run that the request has been made.
+//! The agent requests a backup through its exit code, and keeps no state between runs. Before it exits, it stores an
+//! empty log file, which tells the next run that the backup has already been requested.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,21 +19,21 @@ use super::{
     position::{PositionOrigin, newest_backup_revision},
 };
 
-/// The interval at which the backup request is repeated, because it is lost with the pod. The kubelet restarts a
-/// container without back-off if it has run for ten minutes.
+/// The interval at which the agent repeats its backup request, since a request is lost if the pod is deleted. It
+/// exceeds ten minutes, because the kubelet restarts a container without back-off once it has run that long.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 /// The state of a change log that is waiting for a full backup.
 #[derive(Clone, Copy)]
 pub(super) struct DetachedLog {
-    /// The lowest revision that a full backup must have for the log to continue it.
+    /// The lowest revision that a full backup may have for this log to continue from it without a gap.
     from: i64,
     since: Instant,
 }
 
 impl DetachedLog {
-    /// Starts waiting for a full backup, or returns `None` if the log needs none. Fails in order to request the backup,
-    /// unless the previous run has done so.
+    /// Returns the waiting state if `origin` is a detached log, and `None` otherwise. If the previous run has not
+    /// requested a full backup yet, returns the error that makes the agent exit and request one.
     pub(super) async fn resume(
         origin: PositionOrigin,
         writer: &mut LogWriter,
@@ -47,8 +47,8 @@ impl DetachedLog {
         Ok(Some(detached))
     }
 
-    /// Whether the store has the awaited full backup. Fails periodically in order to repeat the request. `writer` must
-    /// have no buffered writes.
+    /// Whether the store has a full backup that this log continues. After [`BACKUP_REQUEST_INTERVAL`] without one,
+    /// returns the error that requests a backup again. `writer` must have no buffered writes.
     pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,

@@ -68,7 +68,7 @@ impl ArchiverError {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
 
-    /// Whether the pod must be recreated, because it may predate its ServiceAccount's cloud identity.
+    /// Whether the pod must be recreated: it lacks a cloud identity, which its ServiceAccount may have gained since.
     pub(in super::super) fn needs_new_pod(&self) -> bool {
         matches!(self, Self::Store(StoreError::NoIdentity(_) | StoreError::NotIdentified(_)))
     }

@@ -25,8 +25,9 @@ use crate::{
     etcd::{CallFailed, MemberClient},
 };
 
-/// The maximum number of concurrent lease TTL lookups, and of cached TTLs.
+/// The maximum number of concurrent lease TTL lookups.
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
+/// The maximum number of cached lease TTLs.
 const MAX_CACHED_LEASES: usize = 100_000;
 /// The TTL to record for a lease that expired before the lookup, so that its keys expire soon after a restore.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
@@ -52,7 +53,7 @@ pub(super) struct LogWriter {
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
-    /// The etcd version that took the full backup on which point-in-time recovery builds.
+    /// The etcd version that took the full backup from which a point-in-time restore starts.
     base: Option<String>,
 }
 
@@ -146,8 +147,8 @@ impl LogWriter {
         readable.map_err(|why| ArchiverError::NoBackup(format!("the latest backup {why}")))
     }
 
-    /// Appends revisions from the watch, and uploads the file when it is full. After an error, the next watch delivers
-    /// them again.
+    /// Appends `revisions` to the current log file, and uploads the file whenever it is full. After an error, the next
+    /// watch delivers the revisions that were not appended.
     pub(super) async fn append_revisions(
         &mut self,
         member: &MemberClient,
@@ -178,7 +179,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Whether `writes` match the last archived revision. Compaction may have left only some of them.
+    /// Whether `writes` match the last archived revision. They may be a subset, because compaction can drop some.
     fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
         if let Some(fingerprint) = self.fingerprint {
             return fingerprint == RevisionFingerprint::from_writes(writes);

@@ -40,15 +40,16 @@ const MAX_FAILURE_DURATION: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// The interval at which an idle cluster gets an empty log file, which records that nothing was written.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum wait for the first pruning to free space before the first log file is uploaded.
+/// How long the first upload of a log file waits for expired files to be deleted, which frees space in the store.
 const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval at which expired log files are deleted.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
-/// The maximum number of revisions to catch up on with a watch. A member loads a watcher's whole backlog into memory
-/// while writes wait: 45,000 revisions of 1 KB took 400 MB.
+/// The maximum number of revisions that a watch may start behind the cluster. A member blocks writes while it loads a
+/// watcher's whole backlog into memory: 45,000 revisions of 1 KB took 400 MB.
 const MAX_REVISION_LAG: i64 = 20_000;
 
-/// Failed connections in a row after which the store is listed. A member's restart causes fewer.
+/// After this many failed connections in a row, the archiver assumes an outage and publishes the revision that the
+/// store can restore. A member's restart causes fewer failures.
 const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
@@ -119,9 +120,9 @@ struct LogArchiver<'a> {
     writer: Option<LogWriter>,
     /// Whether etcd cannot send the revisions that follow the end of the log.
     is_log_stuck: bool,
-    /// The revision of the full backup that the log writer started from, if it did not continue the log.
+    /// The revision of the full backup that the writer started from. `None` if it continued an existing log.
     starting_backup: Option<i64>,
-    /// Set while no full backup leads to the log that is being written.
+    /// Set while the current log cannot be restored, because the store has no full backup that the log continues.
     detached: Option<DetachedLog>,
     /// Whether a watch response was too large to be sent whole.
     needs_fragments: bool,
@@ -191,8 +192,8 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection. Once the cluster looks unavailable, publishes how far the store can restore: the operator's
-    /// recovery advice compares that revision with those of the surviving members.
+    /// Counts a failed connection. At [`OUTAGE_FAILURE_THRESHOLD`], publishes the highest revision that the store can
+    /// restore. The operator compares that revision with those of the surviving members when it advises on recovery.
     fn report_restorable(&mut self) {
         self.failures += 1;
         if self.failures == OUTAGE_FAILURE_THRESHOLD {
@@ -238,7 +239,7 @@ impl LogArchiver<'_> {
         Ok(writer)
     }
 
-    /// Starts a log at the cluster's current revision, which the next run continues while the full backup is made.
+    /// Starts a new log at the cluster's current revision. The next run continues it while a full backup is taken.
     async fn start_detached_log(
         &self,
         member: &MemberClient,

@@ -26,7 +26,7 @@ pub(super) struct ResumePosition {
     pub(super) writes: RevisionWrites,
     /// The fingerprint of revision `last`, if its log file is encrypted.
     pub(super) fingerprint: Option<RevisionFingerprint>,
-    /// The etcd version that took the newest full backup, on which point-in-time recovery builds.
+    /// The etcd version that took the newest full backup, from which a point-in-time restore starts.
     pub(super) made_by: Option<String>,
     pub(super) origin: PositionOrigin,
 }
@@ -55,8 +55,8 @@ impl ResumePosition {
 
 /// Returns the position to resume from, or `None` if the store has neither a full backup nor a log of `history`.
 ///
-/// Prefers the end of the log to a later full backup if `can_continue` accepts its revision: without a gap, no restore
-/// target depends on keeping that backup.
+/// Resumes at the end of the log even if a full backup is newer, provided that `can_continue` accepts the log's last
+/// revision. The log then has no gap, so no restore target depends on keeping that newer backup.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -99,7 +99,7 @@ pub(super) async fn find_resume_position(
     }
 }
 
-/// Returns the revision after which the log has no gap.
+/// Returns the last revision that is missing from `spans` before a later span, or 0 if the log has no gap.
 fn last_gap_end(mut spans: Vec<LogSpan>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);

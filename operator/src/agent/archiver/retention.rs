@@ -1,7 +1,7 @@
 //! Deletes change log files that the point-in-time recovery window does not need.
 //!
-//! Invariants: a store that denies deletion is not an error. Only this cluster's log is touched. Full backups are
-//! pruned separately, which keeps the last one before the window.
+//! Invariants: a store that denies deletion is not an error. Only this cluster's log is touched. Full backups are not
+//! deleted here; their own pruning keeps the last backup before the window.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,8 +22,8 @@ use crate::agent::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the log files that precede the recovery window's base backup, and the logs of histories that ended before
-/// the window. `current` is the history being archived.
+/// Deletes the log files older than the full backup needed to restore to the start of the recovery window. Also deletes
+/// the logs of cluster histories that ended before the window. `current` is the history being archived.
 pub(super) async fn prune_log(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,

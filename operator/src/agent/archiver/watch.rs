@@ -13,7 +13,7 @@ use crate::database::{KeyValue, WriteEvent};
 /// The largest unfragmented response that the agent holds in memory: a delete of about a million keys.
 const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
 
-/// etcd's response fragments are slightly larger than its request limit, which is 1.5 MiB by default.
+/// The largest watch response fragment accepted. A fragment slightly exceeds etcd's request limit (default 1.5 MiB).
 const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
 /// All writes of one revision, in order.
@@ -26,10 +26,10 @@ pub(super) struct RevisionWatch {
 }
 
 impl RevisionWatch {
-    /// Watches all keys from a revision on.
+    /// Watches all keys, starting at revision `from`. If `in_fragments` is true, etcd splits large responses.
     ///
-    /// Fragments are a last resort: etcd's time to build one is quadratic in its number of events (`sendFragments` in its
-    /// `v3rpc/watch.go`), which is over a minute for a delete of 100,000 keys.
+    /// Use fragments only as a last resort: etcd needs time quadratic in the number of events to build one
+    /// (`sendFragments` in etcd's `v3rpc/watch.go`). A delete of 100,000 keys takes over a minute.
     pub(super) async fn open(
         client: &Client,
         from: i64,
