@@ -34,7 +34,7 @@ fn unwrap_client_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error +
     }
 }
 
-/// Returns the API server's response if retrying cannot help: the request is invalid, over quota or forbidden.
+/// Returns the API server's response if the request is invalid, over quota or forbidden, so that a retry cannot help.
 pub(crate) fn permanent_rejection(error: &kube::Error) -> Option<&Status> {
     match error {
         kube::Error::Api(status) if [400, 403, 422].contains(&status.code) => Some(status),

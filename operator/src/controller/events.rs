@@ -55,7 +55,7 @@ pub(super) async fn report_transitions(
     }
 }
 
-/// Warns that another operator manages the cluster. This operator does not write its status.
+/// Warns that another operator manages the cluster. This operator does not write the cluster's status.
 pub(super) async fn report_other_operator(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
@@ -67,7 +67,7 @@ pub(super) async fn report_other_operator(
     publish_event(context, cluster, EventType::Warning, "ManagedByOtherOperator", why, None).await;
 }
 
-/// Pod spec fields that exist under the same name directly in `spec.podTemplate`.
+/// Pod spec fields that a user can set as `spec.podTemplate.FIELD` in the EtcdCluster.
 const POD_TEMPLATE_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
@@ -78,8 +78,8 @@ const POD_TEMPLATE_FIELDS: [&str; 7] = [
     "topologySpreadConstraints",
 ];
 
-/// Warns about manually added fields that the operator removed from the StatefulSet's pod template, with one event for
-/// each field.
+/// Publishes one warning event for each of `fields`. Someone added these fields to the StatefulSet's pod template by
+/// hand, and the operator has removed them.
 pub(super) async fn report_removed_fields(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
@@ -116,8 +116,8 @@ fn removed_field_message(field: &str) -> String {
     )
 }
 
-/// Returns a reference to a member's pod. The recorder merges events that differ only in their note, so an event about
-/// a member must also reference its pod.
+/// Returns a reference to a member's pod, for an event about that member. Without the reference, the recorder would
+/// merge the events of different members, because they differ only in their note.
 fn pod_reference(identity: &ClusterIdentity, member: &str) -> ObjectReference {
     ObjectReference {
         api_version: Some("v1".to_owned()),

@@ -65,7 +65,7 @@ const SLOW_TIMINGS: LeaseTimings = LeaseTimings {
     request: Duration::from_secs(5),
 };
 
-/// A response this slow switches to [`SLOW_TIMINGS`]; one within a quarter of this switches back.
+/// A response that takes this long selects [`SLOW_TIMINGS`]. One that takes at most a quarter selects the fast timings.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -243,8 +243,8 @@ impl LeaderElector {
         ignore_conflict(self.replace(&object, timings.request).await)
     }
 
-    /// Renews the Lease, retrying until the deadline. A request that times out may still have been applied, so the
-    /// local deadline is shortened before sending a renewal with a shorter duration.
+    /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, the
+    /// deadline is shortened before the request is sent, because a request that times out may still be applied.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the process was suspended".to_owned();
         let within = held.timings.renew_within;
@@ -280,8 +280,8 @@ impl LeaderElector {
         Err(LeadershipLost::NotRenewed { within, why })
     }
 
-    /// Rereads the Lease after a conflict, caused by a manual edit or by a timed-out renewal that was applied.
-    /// Leadership is kept if the holder is unchanged.
+    /// Rereads the Lease after a renewal failed with a conflict, and fails if this operator is no longer the holder. A
+    /// conflict can also come from a manual edit, or from an earlier renewal that timed out but was applied.
     async fn refresh_after_conflict(
         &self,
         held: &mut HeldLease,

@@ -41,8 +41,8 @@ pub(crate) fn detect_setup_change(
     })
 }
 
-/// Returns the members' DNS domain and peer TLS mode if they differ from `desired`. With the wrong domain, members
-/// would be mistaken for external ones, and a joining member needs the actual peer URLs.
+/// Returns the members' actual DNS domain and peer TLS mode if either differs from `desired`. With the wrong domain,
+/// the operator would mistake its members for external ones. A joining member also needs the actual peer URLs.
 fn detect_address_change<'a>(
     desired: &'a Desired,
     observed: &'a Observed,

@@ -74,8 +74,8 @@ pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub domain: String,
-    /// The maximum interval between reconciles of a healthy cluster. A silent quorum loss, such as from frozen
-    /// processes, is detected by the next one: within 15 s including timeouts.
+    /// The maximum interval between reconciles of a healthy cluster. If quorum is lost without a Kubernetes event, as
+    /// when processes freeze, the next reconcile detects the loss: within 15 s, including timeouts.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,
@@ -152,8 +152,8 @@ struct ReconcileContext {
 }
 
 /// The maximum number of clusters that are reconciled concurrently. This bounds connections and memory at startup, when
-/// every cluster is due. An unreachable member delays its reconcile by 2 s, so a few dozen such clusters do not starve
-/// the others.
+/// every cluster is due. It is high enough that a few dozen clusters with an unreachable member, which delays a
+/// reconcile by 2 s, do not starve the others.
 const MAX_CONCURRENT_RECONCILES: u16 = 64;
 
 /// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the

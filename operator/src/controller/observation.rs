@@ -20,8 +20,8 @@ use crate::{
     resources::{backup::archiver_pod::pod_hash, stateful_set::RENDERING_VERSION},
 };
 
-/// Records in `observed` that the API server rejected a write, and returns whether it did. Such a rejection is reported
-/// but does not block the reconcile: an admission policy may be newer than the PVCs, or a webhook may be down.
+/// If `written` is a write that the API server rejected, records that in `observed` and returns `true`. A rejection is
+/// reported but does not block the reconcile: an admission policy may be newer than the PVCs, or a webhook may be down.
 fn record_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
     let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
     let is_refused = rejection.is_some();
@@ -60,8 +60,8 @@ impl ReconcileRound<'_> {
         })
     }
 
-    /// Adds the state that earlier rounds have established. Returns whether the pods were read from the API server
-    /// instead of the cache.
+    /// Adds the last written status, the certificates and the corruption verdict to `observed`. If the previous round
+    /// listed the pods from the API server, also replaces the cached pods with those and returns `true`.
     fn add_remembered_state(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         observed.certificates = self.certificates.state.clone();
@@ -88,8 +88,8 @@ impl ReconcileRound<'_> {
         observed
     }
 
-    /// Returns the observation if it is fit for planning. Otherwise prepares the next round: the members use another
-    /// setup than assumed, or the pod cache is stale.
+    /// Returns `observed` if a plan can be based on it. If the members' setup differs from the assumed one or the pod
+    /// cache is stale, saves the correct setup or pods for the next round and returns `None`.
     async fn check_observation(
         &mut self,
         observed: Observed,
@@ -113,8 +113,8 @@ impl ReconcileRound<'_> {
         Some(observed)
     }
 
-    /// Updates the PVCs' owner references. This comes before any slow step, because the user may delete the cluster
-    /// right after setting `Retain`, which therefore applies even while the cluster is paused.
+    /// Updates the PVCs' owner references to match the retention policy. The user may delete the cluster right after
+    /// setting `Retain`, so this runs before any slow step, and applies `Retain` even while the cluster is paused.
     async fn apply_retention_policy(
         &self,
         objects: &mut ClusterObjects,
@@ -135,8 +135,8 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Observes the Kubernetes state that the caches lack. Returns whether pods are missing although nothing prevents
-    /// their creation.
+    /// Adds the Kubernetes state that the caches lack to `objects`. Returns `true` if pods are missing although the API
+    /// server would admit them.
     async fn observe_kubernetes(
         &self,
         objects: &mut ClusterObjects,
@@ -162,7 +162,7 @@ impl ReconcileRound<'_> {
         Ok(can_create_pods)
     }
 
-    /// Prompts the StatefulSet controller to create missing pods. After failures, it backs off for minutes.
+    /// Prompts the StatefulSet controller to create missing pods, because that controller backs off for minutes.
     async fn trigger_pod_creation(
         &self,
         objects: &mut ClusterObjects,
@@ -177,8 +177,8 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Returns the reason why this cluster's rollout must wait for other clusters. Applies only when an operator
-    /// upgrade alone has made its pods outdated.
+    /// Returns why this cluster must wait for other clusters before it restarts its members, or `None` if it need not.
+    /// A cluster waits only if an operator upgrade is the sole reason why its pods are outdated.
     fn rollout_wait_reason(&self, observed: &Observed) -> Option<String> {
         let memory = &self.context.memory;
         let pods = observed.pods.values();

@@ -78,8 +78,8 @@ async fn run_rounds(
     Ok(Requeue::requeue(Duration::ZERO))
 }
 
-/// Rebuilds the desired state, which depends on the current objects, and runs one round. Reconciles the certificates
-/// instead if that has not happened yet.
+/// Rebuilds the desired state from the current objects and runs one round. If `progress` has no certificates yet,
+/// reconciles the certificates instead and asks for the next round immediately.
 async fn prepare_and_run_round(
     followed: &LastValidSpec<'_>,
     context: &ReconcileContext,

@@ -36,7 +36,7 @@ pub(super) struct ReconcileState {
     pub(super) pods: Option<BTreeMap<u32, PodView>>,
     /// The last action of this reconcile.
     pub(super) done: Option<Action>,
-    /// The time since which this reconcile has had no response from a quorum.
+    /// When this reconcile began to get no response from a quorum. `None` while a quorum responds.
     pub(super) silent_since: Option<Instant>,
     /// Whether a status write that changes only message text has been deferred.
     pub(super) status_is_due: bool,

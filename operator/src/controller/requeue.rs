@@ -90,8 +90,8 @@ impl ReconcileRound<'_> {
         NextRound::In(settled.unwrap_or_default().max(pause))
     }
 
-    /// Whether the lack of a quorum may be just a leader election. An outage is reported only after
-    /// [`ELECTION_GRACE_PERIOD`], and never from a single observation: the operator itself may have been paused.
+    /// Whether the missing quorum may be only a leader election, so that no outage is reported yet. True during
+    /// [`ELECTION_GRACE_PERIOD`], and always for the first observation, because the operator may have been paused.
     pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;

@@ -25,19 +25,19 @@ const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Tracks when the API server last rejected status fields that the installed CRD lacks.
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
-    /// The last rejection of fields that the first release did not have.
+    /// The last time that the CRD rejected fields that were added after the operator's first release.
     later_fields: LastRejection,
-    /// The last rejection of only the restore and approval fields.
+    /// The last time that the CRD rejected the restore and approval fields, but no others.
     restore_fields: LastRejection,
 }
 
 impl CrdCompatibility {
-    /// Whether the installed CRD was recently found to be that of the first release.
+    /// Whether a recent rejection showed that the installed CRD is from the operator's first release.
     pub(super) fn is_first_release(&self) -> bool {
         self.later_fields.is_recent()
     }
 
-    /// Records that the API server rejected `status`, and returns it with fewer fields.
+    /// Records that the API server rejected `status`, and returns a copy without the newest fields, for a retry.
     fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         let without_restore = status.clone().without_restore_fields();
         let (refused, reduced) = if without_restore != *status {

@@ -27,10 +27,10 @@ use crate::{
     validate::cluster_identity,
 };
 
-/// Delay before each check. An unblocked reconcile reports the change itself within this time.
+/// Delay before each check. It gives a reconcile that is not blocked the time to report the change first.
 const CHECK_DELAY: Duration = Duration::from_millis(100);
-/// Time that a majority must be down before it is reported. A crashed container restarts sooner, and clients only wait
-/// meanwhile.
+/// Time that a majority must be down before quorum loss is reported. A crashed container restarts in less time, and
+/// until then clients wait instead of failing.
 const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
@@ -107,8 +107,8 @@ async fn sync_status_with_pods(
     }
 }
 
-/// Whether members are expected to run. They are stopped on purpose for size 0, for deletion and during an in-place
-/// restore.
+/// Whether members are expected to run. `false` if the size is 0, the cluster is being deleted, or an in-place restore
+/// is in progress.
 fn should_members_run(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
@@ -119,8 +119,8 @@ fn should_members_run(
     cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 
-/// Writes a status that reflects the stopped members, and returns whether it did. Reads the pods from the API server,
-/// and falls back to `cached` after `limit`.
+/// Writes a status that shows the stopped members, and returns whether it wrote one. Lists the pods from the API
+/// server, and uses the `cached` pods if that fails or takes longer than `limit`.
 async fn write_stopped_status(
     context: &ReconcileContext,
     seen: &EtcdCluster,

@@ -187,7 +187,7 @@ fn trim_finished_backup(backup: &mut EtcdBackup) {
     }
 }
 
-/// Falls back to the cluster in the status if `clusterRef` is invalid, so that the user keeps its access.
+/// If `clusterRef` is invalid, replaces it with the cluster named in the status, so that the user keeps its access.
 fn fall_back_to_known_cluster(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())
@@ -197,8 +197,8 @@ fn fall_back_to_known_cluster(user: &mut EtcdUser) {
     }
 }
 
-/// Skips objects that fail to deserialize, as after an operator rollback, so that they do not hide the others. The
-/// cache keeps their last readable version.
+/// Drops watch events for objects that fail to deserialize, as after an operator rollback, so that one such object does
+/// not fail the whole watch. The cache keeps that object's last readable version.
 fn skip_unreadable<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -251,8 +251,8 @@ fn paged_watcher_config() -> watcher::Config {
     watcher::Config::default().page_size(50)
 }
 
-/// Hashes the parts of a cluster that trigger a reconcile. The status is excluded: two operators with different views
-/// would otherwise trigger each other forever.
+/// Hashes the parts of a cluster whose change triggers a reconcile. The status is left out, because two operators that
+/// write different statuses would otherwise trigger each other's reconciles forever.
 fn reconcile_trigger_hash(cluster: &EtcdCluster) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     (SpecVersion::from_cluster(cluster), cluster.annotations()).hash(&mut hasher);
@@ -351,8 +351,8 @@ fn changed_object(metadata: ObjectMeta) -> ChangedObject {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
-/// Logs and drops a watch's errors. Each watch already backs off by itself; the controller would also delay all watches
-/// for every error, which adds up to minutes when the API server restarts.
+/// Logs a watch's errors and hides them from the controller. Each watch backs off by itself. The controller would also
+/// pause all watches after every error, which adds up to minutes when the API server restarts.
 fn drop_watch_errors<K: Send + 'static>(
     stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
 ) -> impl Stream<Item = Result<K, watcher::Error>> + Send + 'static {

@@ -94,7 +94,7 @@ impl fmt::Display for AccessChange {
 /// User name and password for a login that is meant to fail. etcd rejects an empty name.
 const PROBE_USER_NAME: &str = "?";
 
-/// Infers from a failed login whether authentication is enabled. Returns unrelated failures as errors.
+/// Infers from the error of a failed login whether authentication is enabled. Returns `failed` if it shows neither.
 fn infer_auth_enabled(failed: CallFailed) -> Result<bool, CallFailed> {
     let CallFailed::Refused { message, .. } = &failed else {
         return Err(failed);

@@ -5,8 +5,8 @@
 //!
 //! The fragments come from etcd 3.5.21 and 3.6.16 run on damaged data directories; `operator/tests/last_words` has the
 //! full messages. The kubelet keeps the last 2048 bytes or 80 lines of the log (Kubernetes docs, "Customizing the
-//! termination message"). A truncated database causes a bus error whose cause is outside that limit, so it shows only
-//! as a crash loop.
+//! termination message"). A truncated database causes a bus error, but the kubelet cuts off the lines that show this,
+//! so the operator sees only a crash loop.
 //!
 //! Raft logs diverge if members restored from older volume snapshots elect a leader and accept writes before the
 //! up-to-date member returns. In 3.6 the leader then exits; 3.5 silently leaves that member out. Raft reports a

@@ -31,8 +31,8 @@ pub enum CallFailed {
     /// The member to remove or promote does not exist.
     #[error("the member is not in etcd's member list")]
     MemberNotFound,
-    /// The called member is shutting down. A leader that is asked to remove itself returns this even though the removal
-    /// succeeded.
+    /// The called member is shutting down. A leader that is asked to remove itself returns this error even though the
+    /// removal succeeded.
     #[error("the member that received the request is shutting down")]
     Stopped,
     #[error("the revision has been compacted")]

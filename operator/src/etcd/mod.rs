@@ -31,8 +31,8 @@ pub const HASH_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
 pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Result of etcd's `HashKV`. Hashes at the same revision are comparable, between members or with a restored cluster,
-/// only if the compact revisions are equal.
+/// Result of etcd's `HashKV`. Two hashes, of two members or of a backup and its restored cluster, are comparable only
+/// if both their revisions and their compact revisions are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KvHash {
     pub revision: i64,
@@ -154,9 +154,9 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether the member has ever started. A name is no evidence, because initial members have one from the start. A
-    /// voter without a name has started: it caught up and was promoted, and only the publication of its attributes was
-    /// lost.
+    /// Whether the member has ever started. Client URLs show this. A name does not, because initial members have one
+    /// before they start. A voter without a name has also started: it caught up and was promoted, but etcd lost the
+    /// request that publishes its name and client URLs.
     #[must_use]
     pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
@@ -263,8 +263,8 @@ impl MemberClient {
         Ok(KvHash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
     }
 
-    /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if it is already
-    /// compacted.
+    /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if history is already
+    /// compacted that far.
     pub async fn compact(&self, revision: i64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         let options = CompactionOptions::new().with_physical();

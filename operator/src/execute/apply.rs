@@ -45,8 +45,8 @@ use crate::{
     },
 };
 
-/// The source of the applied objects' member list: etcd's membership or, if that is unknown, the last written
-/// ConfigMap.
+/// Where the member list in the applied objects comes from: etcd's membership or, if the membership is unknown, the
+/// last written ConfigMap.
 struct MembershipSource<'a> {
     /// Whether the membership was read from etcd.
     is_from_etcd: bool,
@@ -54,7 +54,7 @@ struct MembershipSource<'a> {
     config: Option<&'a ConfigMap>,
     /// Objects with a conflicting name that the cluster does not own. They are never written.
     unowned: &'a [UnownedObject],
-    /// Cached result of checking `config` against the API server.
+    /// Whether `config` matches the ConfigMap in the API server. Set by the first check.
     is_latest: OnceCell<bool>,
 }
 
@@ -218,7 +218,7 @@ impl Executor<'_> {
         deleted.await.map(|it| it.is_ok())
     }
 
-    /// Whether the membership is known, or else the cached ConfigMap matches the API server's.
+    /// Whether the member list is current: it came from etcd, or the cached ConfigMap matches the API server's.
     ///
     /// A stale cache may show a cluster that is not yet bootstrapped, so a member that lost its data could bootstrap an
     /// empty one. It may also show removed members, and pods would be created for them.
@@ -321,8 +321,8 @@ impl Executor<'_> {
         sizes.fold(&self.desired.storage_size, quantity::larger)
     }
 
-    /// Pre-creates PVCs that the StatefulSet would create too small or without an owner reference; it adopts existing
-    /// ones. Only current members get one, because an early PVC would be mistaken for a removed member's leftover.
+    /// Creates the members' missing PVCs before the StatefulSet does, which would make them too small or leave out the
+    /// owner reference. Only current members get a PVC, because any other would look like a removed member's leftover.
     async fn create_missing_pvcs(
         &self,
         plan: &Plan,
@@ -376,8 +376,8 @@ impl Executor<'_> {
     /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
     /// because the user may delete the cluster right after changing the policy.
     ///
-    /// An owner reference is removed immediately, but added only once the PVC is bound: an earlier write conflicts with
-    /// the volume controller's, which retries only at its next resync, up to 15 s later (seen on Kubernetes 1.34).
+    /// An owner reference is removed immediately, but added only once the PVC is bound. An earlier write would conflict
+    /// with the volume controller, which retries only at its next resync, up to 15 s later (seen on Kubernetes 1.34).
     ///
     /// # Errors
     /// [`WriteFailed`]. If one PVC update is rejected, the others are still written first.
@@ -496,8 +496,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Performs a server-side apply, unless the same one was just made and the cache has not caught up. An observed
-    /// object that has since been deleted is not recreated, because its cluster may be gone too.
+    /// Applies `rendered` with server-side apply, unless it was just applied and the cache does not show that yet. If
+    /// `live` has since been deleted, it is not recreated, because the EtcdCluster may be gone too.
     async fn server_side_apply<K: Namespaced>(
         &self,
         live: Option<&K>,

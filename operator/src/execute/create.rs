@@ -40,8 +40,8 @@ pub(crate) async fn create_from_json<K: Namespaced>(
     create_if_missing(objects, &object).await
 }
 
-/// Creates an agent pod unless it exists. If the pod is rejected, retries without the CPU and memory requests that
-/// `members` does not set.
+/// Creates an agent pod unless it exists. If the API server rejects the pod, retries without the default CPU and memory
+/// requests, keeping only those that the members' resources (`members`) also set.
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,

@@ -36,7 +36,7 @@ const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("resources", "{}"),
 ];
 
-/// Returns the part of an object that only the operator may extend: the pod spec, or the ports of a Service.
+/// Returns the part of an object in which manual additions are removed: the pod spec, or the ports of a Service.
 fn pod_spec_or_ports(object: &Value) -> Value {
     match &object["spec"]["template"]["spec"] {
         Value::Null => json!({"ports": object["spec"]["ports"]}),
@@ -45,8 +45,8 @@ fn pod_spec_or_ports(object: &Value) -> Value {
 }
 
 impl Executor<'_> {
-    /// Removes manual additions from an object that otherwise matches `desired`. Returns `true` if there is nothing to
-    /// remove, or if a webhook adds them back.
+    /// Removes manual additions from `live`, which otherwise matches `desired`. Returns `true` if `live` counts as up
+    /// to date: it has no additions, or a webhook adds them back after every removal.
     pub(super) async fn remove_manual_additions<K: Namespaced>(
         &self,
         live: &K,
@@ -109,8 +109,8 @@ impl Executor<'_> {
         self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
-    /// Records the `nodeSelector` keys that an apply removes, since it replaces the whole map. If the template hash is
-    /// unchanged, those keys were added manually.
+    /// Records the manually added `nodeSelector` keys that applying `desired` will remove; an apply replaces the whole
+    /// map. Keys that only `live` has count as manually added if both have the same template hash.
     pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
@@ -168,7 +168,7 @@ fn is_default(key: &str, value: &Value) -> bool {
     API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
 
-/// Returns `has` without the fields and keyed list items that `usual` lacks.
+/// Returns `has` without the fields that are not in `usual`, and without the list items whose key is not in `usual`.
 fn without_additions(has: &Value, usual: &Value) -> Value {
     match (has, usual) {
         (Value::Object(has), Value::Object(usual)) => {

@@ -177,8 +177,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Whether this reconcile is working from the latest version of the EtcdCluster's spec. Acting on an older one is
-    /// what Sieve calls time travel. Checked once per reconcile.
+    /// Whether this reconcile is working from the latest version of the EtcdCluster's spec. Checked once per reconcile.
+    /// Acting on an older version is the bug that the Sieve paper calls time travel.
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
@@ -206,7 +206,7 @@ impl Executor<'_> {
     }
 
     /// Connects to the voter that should receive `action`, preferring the leader because it need not forward the
-    /// request. Defragmentation goes to the target member; a removal never does.
+    /// request. A defragmentation is sent to the member to defragment. A removal is never sent to the member to remove.
     async fn connect_for_action(
         &self,
         action: &Action,

@@ -71,8 +71,8 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// Rechecks the spec and the remaining members' PVCs before a scale-down. Repeats the check once if it was slow:
-    /// this process may have been paused while the user changed something.
+    /// Rechecks the spec and the remaining members' PVCs before a scale-down. If the check was slow, runs it once more,
+    /// because this process may have been suspended while the user changed the spec or deleted a PVC.
     async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
         let ask = async || {
             let pvcs = self.check_remaining_pvcs(leaving, observed);
@@ -86,7 +86,7 @@ impl Executor<'_> {
         ask().await
     }
 
-    /// Checks that no member's PVC has been deleted before all pods are stopped. The cache may not show a deletion yet.
+    /// Checks that every member still has its PVC before all pods are stopped. The cache may not show a deletion yet.
     async fn check_all_pvcs_intact(&self, observed: &Observed) -> Result<(), DeferReason> {
         let members = observed.status.members.iter();
         let identity = &self.desired.identity;
@@ -146,9 +146,9 @@ impl Executor<'_> {
 
     /// Checks that the pod and PVC that showed the data loss are still the observed ones.
     ///
-    /// A termination message counts only if the pod is unchanged, because the member may be running again. Whether a
-    /// volume is unreachable is read from the PV and the nodes, because the scheduler reports the same message for a
-    /// zone that only temporarily has no node.
+    /// If the evidence is a termination message, the pod must not have changed at all, because the member may be
+    /// running again. An unreachable volume is confirmed from the PV and the nodes, because the scheduler's message
+    /// does not distinguish a lost node from a zone that temporarily has no node.
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
@@ -185,8 +185,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Checks that all voters except `leaving` still see a leader. Skipped if the observation at `since` is still
-    /// recent.
+    /// Checks that all responding voters except `leaving` still see a leader. Passes without asking them if they were
+    /// observed (at `since`) less than `MAX_OBSERVATION_AGE` ago.
     async fn check_other_voters(
         &self,
         since: Instant,
@@ -245,8 +245,8 @@ impl Executor<'_> {
         live.ok().flatten().is_some_and(|live| is_same_live_pvc(&live, &seen.uid))
     }
 
-    /// Whether the member still has no usable PVC. A PVC that the user has recreated, for example from a snapshot,
-    /// lacks the operator's labels and is therefore not in the cache. This adds the labels.
+    /// Whether the member still has no usable PVC. If the user has recreated the PVC, for example from a snapshot, adds
+    /// the operator's labels to it and returns `false`. Without those labels, the cache does not show the PVC.
     async fn lacks_usable_pvc(
         &self,
         ordinal: u32,

@@ -1,7 +1,8 @@
 //! Restarts member pods by eviction or deletion, and triggers kubelet and StatefulSet resyncs.
 //!
-//! Invariants: a rolling update evicts a ready pod if the PodDisruptionBudget can ever allow it, because the API server
-//! knows about a concurrent drain that the cache may not show yet. Each change applies only to the observed pod.
+//! Invariants: a rolling update evicts a ready pod instead of deleting it, unless the PodDisruptionBudget never allows
+//! an eviction. The API server then accounts for a concurrent drain that the cache may not show yet. Each change
+//! applies only to the observed pod.
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -25,8 +26,8 @@ const RESYNC_INTERVAL_SECS: i64 = 30;
 const MULTIPLE_PDBS_MESSAGE: &str = "more than one PodDisruptionBudget";
 
 impl Executor<'_> {
-    /// Evicts or deletes a member's pod so that the StatefulSet recreates it. Deferred if the pod has changed since it
-    /// was observed, because it may be running by now.
+    /// Evicts or deletes a member's pod so that the StatefulSet recreates it. Defers the restart if the pod has changed
+    /// since it was observed, because the member may be running by now.
     pub(super) async fn restart_pod(
         &self,
         ordinal: u32,
@@ -47,8 +48,8 @@ impl Executor<'_> {
         self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
     }
 
-    /// Dry-runs the creation of the member's new pod, so that a running pod is not deleted for one that Kubernetes
-    /// would reject. Skipped once any pod has the new template. Quota errors are ignored, because deleting the old pod
+    /// Creates the member's new pod as a dry run, so that a running pod is not deleted if Kubernetes would reject its
+    /// replacement. Skipped once any pod has the new template. Quota errors are ignored, because deleting the old pod
     /// frees quota.
     pub(super) async fn dry_run_new_pod(
         &self,
@@ -126,8 +127,8 @@ impl Executor<'_> {
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
-    /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures it
-    /// backs off for up to 1000 s, and does not notice a deleted PVC or a raised quota.
+    /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures, that
+    /// controller backs off for up to 1000 s, and does not notice a deleted PVC or a raised quota.
     pub async fn resync_stateful_set(
         &self,
         set: &StatefulSet,

@@ -20,7 +20,8 @@ use crate::{
     },
 };
 
-/// Not 0: kubelet 1.34 without `cgroupsPerQOS` can panic when a pod that has just started is force-deleted.
+/// Grace period for deleting a seed pod. It is not 0, because kubelet 1.34 without `cgroupsPerQOS` can panic when a pod
+/// that has just started is force-deleted.
 const DELETION_GRACE_SECS: u32 = 1;
 
 impl Executor<'_> {
@@ -61,7 +62,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Creates the PVC, or the pod once the cache shows the PVC.
+    /// Creates the PVC for `ordinal` if the cache does not show it yet. Otherwise creates the seed pod for that PVC.
     async fn create_seed(
         &self,
         cluster: &InitialCluster,
@@ -84,8 +85,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Deletes a seed pod. Members need not wait for it to terminate: a seed serves no clients, and a member blocks on
-    /// its database file lock.
+    /// Deletes a seed pod. A member may start before the seed has terminated: the seed serves no clients, and the
+    /// member waits for the seed's lock on the database file.
     async fn delete_seed(
         &self,
         ordinal: u32,

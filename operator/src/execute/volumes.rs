@@ -26,7 +26,7 @@ impl Executor<'_> {
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the volume claim").await
     }
 
-    /// Sets the PV's reclaim policy to `Retain`, then marks the PVC as kept; in that order, because a marked PVC may be
+    /// Sets the PV's reclaim policy to `Retain`, and only then marks the PVC as kept, because a marked PVC may be
     /// deleted. A namespace-scoped operator cannot patch PVs and marks only the PVC.
     pub(super) async fn retain_volume(
         &self,
@@ -50,8 +50,8 @@ impl Executor<'_> {
         self.patch_claim(ordinal, change).await
     }
 
-    /// Requests a volume expansion. If the StorageClass does not allow it, this is reported and the reconcile
-    /// continues.
+    /// Requests a volume expansion. If the StorageClass forbids it, reports the rejection without failing the
+    /// reconcile.
     pub(super) async fn expand_volume(
         &self,
         ordinal: u32,

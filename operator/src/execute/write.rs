@@ -64,8 +64,8 @@ pub(super) async fn delete_with_grace_period<K: Namespaced>(
     }
 }
 
-/// Applies a status to the object version named in `metadata`. The API server ignores the UID here for custom
-/// resources, and another object may have the name by now. Returns `None` if the object no longer exists.
+/// Applies `status` to the object `name`. Returns `None` if the object no longer exists. Only a `resourceVersion` in
+/// `metadata` protects a newer object of that name: for custom resources, the API server ignores the UID here.
 pub(crate) async fn write_status<K: Namespaced>(
     objects: &Api<K>,
     name: &str,
@@ -134,8 +134,8 @@ impl Executor<'_> {
         self.handle_write_response("patch", name, &seen, patched.map(Some), what)
     }
 
-    /// Interprets the response to a conditional write. If the object is now changed or gone, records the observed
-    /// `resourceVersion` as superseded, so that a stale cache does not repeat the write.
+    /// Interprets the response to a conditional write. If the object is now changed or gone, records its observed
+    /// `resourceVersion` (`version`) as superseded, so that the operator does not repeat the write from a stale cache.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
     fn handle_write_response<K: Namespaced>(
         &self,

@@ -79,7 +79,7 @@ struct ClusterObserver<'a> {
     stores: Stores,
     clusters: Store<EtcdCluster>,
     valid: LastValidSpec<'a>,
-    /// `None` if the cluster has no certificates yet.
+    /// The cluster's certificates, or `None` if it has none yet.
     certificates: Option<Certificates>,
 }
 
@@ -146,8 +146,8 @@ async fn load_stores(client: &Client, namespace: &str) -> Result<Stores, Explain
     })
 }
 
-/// Lists the namespace's EtcdUsers. On failure, such as a missing CRD or permission, returns an unsynced store, as the
-/// operator would have.
+/// Lists the namespace's EtcdUsers. If that fails, as with a missing CRD or permission, returns an unsynced store. The
+/// running operator's store would be unsynced too.
 async fn load_users(client: &Client, namespace: &str) -> Store<EtcdUser> {
     let api: Api<EtcdUser> = Api::namespaced(client.clone(), namespace);
     match api.list(&ListParams::default()).await {

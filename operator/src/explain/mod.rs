@@ -66,7 +66,7 @@ pub struct Explanation {
     /// The steps that the operator would take next.
     pub next: Vec<String>,
     pub waiting: Option<WaitReason>,
-    /// Name of the planner rule that produced the action or, without an action, the wait.
+    /// Name of the planner rule that chose the action or, if there is no action, the reason to wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<&'static str>,
     /// Caveats about this explanation, such as checks that were skipped.
@@ -314,7 +314,7 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     notes
 }
 
-/// Returns notes on state that only the running operator knows and that may change its next step.
+/// Returns notes on the checks that `operator explain` skips. The running operator's next step may depend on them.
 fn skipped_check_notes(
     desired: &Desired,
     observed: &Observed,

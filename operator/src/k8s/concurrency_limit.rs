@@ -1,7 +1,7 @@
 //! Tower layer that limits concurrent requests to the API server.
 //!
-//! Each request in flight needs a connection, which the client then keeps, and a starting operator has requests for
-//! every cluster. Time spent in the queue counts towards the request timeout.
+//! Without a limit, a starting operator would send requests for every cluster at once, and the client would open and
+//! keep a connection for each. Time spent in the queue counts towards the request timeout.
 //!
 //! Invariants: watches and Lease requests bypass the limit.
 

@@ -16,7 +16,7 @@ use http::{Method, Request, Response, Uri};
 use tokio::time::timeout;
 use tower::{BoxError, Layer, Service};
 
-/// Timeout for API reads, status writes and events. It is longer than a busy API server takes.
+/// Timeout for API reads, status writes and events. Even a busy API server responds within this time.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for writes that go through admission. It outlasts unresponsive webhooks, which are called in sequence for 10
 /// s each by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control", timeouts).

@@ -6,7 +6,7 @@ const EXIT_CODE: i32 = 128 + 13;
 /// Makes the process exit quietly where `println!` or `eprintln!` would panic on a closed pipe. Call it first in `main`.
 ///
 /// Rust ignores SIGPIPE, and restoring its default action would also end the process when a peer closes a socket. The
-/// standard library reports the failure only as the text of the panic.
+/// closed pipe is recognized by the panic's message, because the standard library reports it in no other way.
 pub fn exit_quietly() {
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -116,7 +116,7 @@ impl CrdMonitor {
         metrics.set_crd_problem(first_problem);
     }
 
-    /// Tries to install a missing or outdated CRD. Returns the problem if it remains.
+    /// Tries to install a missing or outdated CRD. Returns the problem if the CRD is still missing or outdated.
     async fn repair_crd(&self, kube: &Client, name: &str, found: CrdState) -> Option<CrdProblem> {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(

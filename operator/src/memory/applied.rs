@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-/// How long a write is remembered. Watches normally lag by milliseconds, but much longer on an overloaded API server,
-/// which this spares most repeated writes.
+/// How long a write is remembered. Watches normally lag by milliseconds, but by much more on an overloaded API server.
+/// This is long enough to avoid most repeated writes in that case.
 const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -27,10 +27,10 @@ pub(super) struct RecentWrites {
     objects: BTreeMap<String, AppliedObject>,
     /// The recently superseded `resourceVersion` of each object, keyed by `KIND NAME`.
     superseded: BTreeMap<String, (String, Instant)>,
-    /// Fingerprint of the inputs at the last check that found no drift. Rendering and comparing objects is most of the
-    /// cost of an idle reconcile.
+    /// Fingerprint of the inputs at the last check that found no drift. The check is skipped while they are unchanged,
+    /// because rendering and comparing objects is most of the cost of an idle reconcile.
     unchanged: Option<u64>,
-    /// Hashes of object parts to which an admission webhook adds fields on every write, keyed by `KIND NAME`.
+    /// Hash of each pod spec or port list to which a webhook adds fields on every write, keyed by `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
 }
 
@@ -60,8 +60,8 @@ fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 impl ReconcileMemory {
-    /// Whether a webhook is known to add this `part`'s extra fields back as soon as they are removed. `object` is `KIND
-    /// NAME`.
+    /// Whether the extra fields in `part` are known to come from a webhook, which adds them back after every removal.
+    /// `part` is the pod spec or the ports of `object` (`KIND NAME`).
     #[must_use]
     pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
         self.with_cluster(cluster, |state| {
@@ -69,7 +69,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that a webhook added the extra fields in `part` back after their removal.
+    /// Records that the operator removed the extra fields in `part`, and that a webhook added them back.
     pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, part: &Value) {
         self.with_cluster(cluster, |state| {
             state.applied.webhook_additions.insert(object, content_hash(part))

@@ -12,8 +12,8 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 const MIN_DELAY: Duration = Duration::from_millis(100);
-/// Each delay is the total wait so far divided by this, so delays grow by 5 % and the end of a wait is noticed at most
-/// 5 % late.
+/// Each delay is the total wait so far divided by this number. Delays therefore grow by 5 %, and the end of a wait is
+/// noticed at most 5 % late.
 const BACKOFF_DIVISOR: u32 = 20;
 
 pub(super) struct CurrentWait {
@@ -22,7 +22,7 @@ pub(super) struct CurrentWait {
 }
 
 impl ReconcileMemory {
-    /// Returns the delay before the next reconcile of a cluster that is waiting for `what`, at most `longest`.
+    /// Returns the delay before the next reconcile of a cluster that is waiting for `what`. `longest` caps the delay.
     #[must_use]
     pub fn next_backoff_delay(
         &self,

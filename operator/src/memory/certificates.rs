@@ -55,8 +55,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches a result. `settled` means that no work remains, and `validity` is the remaining lifetime of the members'
-    /// certificates. Once they expire, rechecks are frequent because all clients depend on a replacement.
+    /// Caches `certificates`. `settled` means that no work remains, and `validity` is the remaining lifetime of the
+    /// members' certificates. Expired certificates are rechecked often, because all clients need their replacement.
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,

@@ -49,7 +49,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches a comparison result. A result without corrupt members is not cached, because the next alarm may be real.
+    /// Caches a comparison result. `NotAsked` and `Nobody` clear the cache instead, because the next alarm may be real.
     pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
         self.with_cluster(cluster, |state| match corruption {
             CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,

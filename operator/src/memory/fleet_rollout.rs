@@ -1,7 +1,7 @@
 //! Limits how many clusters restart their members at once for a new operator release.
 //!
-//! Invariants: no further cluster starts while one is stuck, because the new pod template may be what keeps its members
-//! from starting. A rollout caused by a user's edit never waits.
+//! Invariants: while one cluster's rollout is stuck, no other rollout starts, because the new pod template may be what
+//! keeps the members from starting. A rollout caused by a user's edit never waits.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ pub(super) struct RolloutSlot {
 }
 
 impl ReconcileMemory {
-    /// Acquires or updates the cluster's rollout slot. Returns `None` if it may restart its `outdated` members, or else
-    /// the reason why it must wait.
+    /// Returns `None` if the cluster may restart its `outdated` members, and records that it is doing so. Otherwise
+    /// returns why it must wait. `edited` means that a user's edit caused the rollout, which then never waits.
     #[must_use]
     pub fn request_rollout_slot(
         &self,

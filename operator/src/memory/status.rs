@@ -56,7 +56,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records the status that was written over this version of the cluster.
+    /// Records that `status` was written while the cache showed the `resourceVersion` of `cluster`.
     pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
         self.with_cluster(cluster, |state| {
@@ -71,7 +71,7 @@ impl ReconcileMemory {
         self.with_cluster(cluster, |state| state.status.is_concurrent = true);
     }
 
-    /// Returns the status written concurrently with this reconcile, if any, and clears the flag.
+    /// Returns the status that was written outside the running reconcile, if any. Returns each status only once.
     #[must_use]
     pub fn take_concurrent_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.with_cluster(cluster, |state| {
@@ -97,13 +97,13 @@ impl ReconcileMemory {
         self.with_cluster(cluster, |state| state.status.response = Some(response));
     }
 
-    /// Returns the status from a recent API server response, or `None` if there is no such response.
+    /// Returns the cluster's status from the last API server response, unless that is older than `RESPONSE_TTL`.
     #[must_use]
     pub fn recent_live_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.with_recent_response(cluster, |response| response.status.clone())
     }
 
-    /// Returns the `resourceVersion` from a recent API server response, or `None` if there is no such response.
+    /// Returns the `resourceVersion` from the last API server response, unless that is older than `RESPONSE_TTL`.
     #[must_use]
     pub fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
         self.with_recent_response(cluster, |response| response.version.clone())?

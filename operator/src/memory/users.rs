@@ -10,8 +10,8 @@ use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
 const SETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Recheck interval for a cluster without users, where a check is one call. Another operator instance may have created
-/// some before it exited.
+/// Recheck interval for a cluster without users, where a check costs one call. The check is needed because another
+/// operator instance may have created users before it exited.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Recheck interval while users cannot be synced.
 const UNSETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,7 +34,7 @@ pub enum UserSyncOutcome {
 }
 
 impl ReconcileMemory {
-    /// Whether the last check of the users had the inputs with this `fingerprint` and has not expired.
+    /// Whether the users need no check now: the inputs of the last check had this `fingerprint`, and no recheck is due.
     #[must_use]
     pub fn is_user_sync_current(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster(cluster, |state| {

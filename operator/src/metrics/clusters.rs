@@ -40,7 +40,7 @@ struct CollectorState {
 }
 
 struct ClusterSeries {
-    /// When the last successful reconcile ended or, if there was none, when the first one started.
+    /// When the last successful reconcile ended. If none has succeeded yet, when the first reconcile started.
     success: Instant,
     /// Error class of the last reconcile, if it failed.
     failure: Option<String>,

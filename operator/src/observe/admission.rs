@@ -51,8 +51,8 @@ fn build_claim(
     Some(claim)
 }
 
-/// Builds the pod as the StatefulSet controller does. A name conflict with an existing pod is reported only after all
-/// admission checks.
+/// Builds the pod as the StatefulSet controller does. The name may be that of an existing pod, because the API server
+/// reports a name conflict only after all admission checks have passed.
 fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;
@@ -73,8 +73,8 @@ fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Opt
     Some(Pod { metadata, spec: Some(spec), status: None })
 }
 
-/// Returns the owner reference without `blockOwnerDeletion`, which requires permission on the StatefulSet's finalizers
-/// (Kubernetes documentation, "Admission Control", `OwnerReferencesPermissionEnforcement`).
+/// Returns an owner reference to `set`. It omits `blockOwnerDeletion`, which needs permission on the StatefulSet's
+/// finalizers (Kubernetes documentation, "Admission Control", `OwnerReferencesPermissionEnforcement`).
 fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
     let mut owner = set.controller_owner_ref(&())?;
     owner.block_owner_deletion = None;

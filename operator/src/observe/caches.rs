@@ -1,6 +1,6 @@
 //! The operator's caches of Kubernetes objects, and lookups of one cluster's objects in them.
 //!
-//! Invariants: nothing is read before the caches have synced, because an absent object would then only mean unknown.
+//! Invariants: nothing is read before the caches have synced, because until then they may lack existing objects.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
@@ -76,8 +76,8 @@ pub struct CachesClosed;
 pub type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
 
 impl Stores {
-    /// Returns a future that completes once the required caches have synced. All waiters must use clones of one such
-    /// future, because kube wakes only the last task that waits on a store.
+    /// Returns a future that completes once the required caches have synced. Call this once and give each waiter a
+    /// clone of the future, because kube wakes only the last task that waits on a store.
     pub fn wait_until_synced(&self) -> CachesSynced {
         let stores = self.clone();
         let filled = async move {
@@ -141,8 +141,8 @@ impl Stores {
         views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
 
-    /// Returns the restore pod. If `spec.tls` has since changed the peer URL, no member can use its result, so it
-    /// counts as failed.
+    /// Returns the restore pod. The pod counts as failed if `spec.tls` has changed the peer URL since the pod was
+    /// created, because no member can use the data that it restores.
     pub(crate) fn restore_pod(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
         let pod = get_shared(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
@@ -172,7 +172,7 @@ impl Stores {
         self.latest_backups.is_backup_running(identity)
     }
 
-    /// Returns the objects that have the cluster's object names, regardless of their owner.
+    /// Returns the cached objects whose names this cluster uses, even if they belong to another owner.
     pub(crate) fn live_objects(&self, identity: &ClusterIdentity) -> LiveObjects {
         self.live_objects_with_adoption(identity, None)
     }
@@ -209,8 +209,8 @@ impl Stores {
         }
     }
 
-    /// Returns the cluster's volume name: from its StatefulSet, or else from the PVCs that it has adopted or is about
-    /// to adopt.
+    /// Returns the name of the cluster's volume claim template. Takes it from `set` if the cluster owns `set`, else
+    /// from the cluster's PVCs, else from the PVCs of the earlier cluster with the UID `given`, which it will adopt.
     fn volume_name(
         &self,
         identity: &ClusterIdentity,
@@ -229,7 +229,7 @@ impl Stores {
         }
     }
 
-    /// Returns the cluster's NetworkPolicy: `None` until the cache has synced, `Some(None)` if there is none.
+    /// Returns the NetworkPolicy: `None` until the cache has synced, `Some(None)` if the cluster has no policy.
     fn network_policy(&self, identity: &ClusterIdentity) -> Option<Option<NetworkPolicy>> {
         self.policies.wait_until_ready().now_or_never()?.ok()?;
         Some(get_cloned(&self.policies, &identity.name, &identity.namespace))
@@ -265,8 +265,8 @@ impl Stores {
     }
 }
 
-/// Returns `live`, with the StatefulSet and ConfigMap read from the API server if the cluster is bootstrapped but the
-/// caches show neither.
+/// Reads the StatefulSet and ConfigMap from the API server if the cluster is bootstrapped but `live` has neither.
+/// Returns `live` with those objects added.
 ///
 /// # Errors
 /// If an API request fails.

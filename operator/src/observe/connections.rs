@@ -19,7 +19,7 @@ use crate::{
     tls::TlsClient,
 };
 
-/// Maximum number of pooled connections. Each uses 60 KiB, mostly HTTP/2 buffers; an evicted one costs a new handshake.
+/// Maximum number of pooled connections. Each uses 60 KiB, mostly HTTP/2 buffers. Evicting one costs a new handshake.
 const MAX_POOLED_CONNECTIONS: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -66,8 +66,7 @@ impl ConnectionPool {
         Self { search_domain: Some(format!("{namespace}.svc.{domain}")), ..self }
     }
 
-    /// Returns the names to try for `host`: for a short name, first qualified with the cluster's namespace, then as
-    /// given.
+    /// Returns the names to try for `host`, in order. A short name is tried in the cluster's namespace, then as given.
     pub(super) fn host_candidates(&self, host: &str) -> Vec<String> {
         let is_short = host.parse::<IpAddr>().is_err() && host.matches('.').count() < 2;
         let search_domain = self.search_domain.as_ref().filter(|_| is_short && host != "localhost");
@@ -80,7 +79,7 @@ impl ConnectionPool {
         [self.search_domain.as_deref().unwrap_or_default(), " ", url].concat()
     }
 
-    /// Returns the pooled connection to the member in `pod`, dialling if there is none.
+    /// Returns the pooled connection to the member in `pod`, or dials a new one.
     ///
     /// # Errors
     /// A user-facing message if the pod is unreachable.
@@ -102,7 +101,7 @@ impl ConnectionPool {
         Ok(client)
     }
 
-    /// Returns a connection to a managed or external member, dialling if there is none.
+    /// Returns the pooled connection to a managed or external member, or dials a new one.
     ///
     /// # Errors
     /// A user-facing message if the member is unreachable.
@@ -117,7 +116,7 @@ impl ConnectionPool {
         }
     }
 
-    /// Returns the pooled connection to the member at this client URL, dialling if there is none.
+    /// Returns the pooled connection to the member at this client URL, or dials a new one.
     ///
     /// # Errors
     /// A user-facing message if the member is unreachable.
@@ -157,8 +156,8 @@ impl ConnectionPool {
         Ok(client)
     }
 
-    /// Dials a pod and returns the client and whether it uses TLS. May try both modes, because a restarted container
-    /// can load the configuration of an older or newer pod template.
+    /// Dials a pod and returns the client and whether it uses TLS. May try both TLS and plaintext, because a restarted
+    /// container can load the configuration of an older or newer pod template.
     async fn dial_pod(
         &self,
         dial: &dyn Dial,

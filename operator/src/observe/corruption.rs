@@ -3,9 +3,9 @@
 //! The alarm may name no member, or a healthy follower of a corrupt leader (`CompactHashCheck` and `PeriodicCheck` in
 //! etcd's `corrupt.go`).
 //!
-//! Invariants: a member is declared corrupt only if it differs from an agreeing majority at the same compact revision,
-//! with no concurrent writes; so never in a two-member cluster. Hashing reads all keys and blocks clients, so it runs
-//! only during an alarm, one member at a time.
+//! Invariants: a member is declared corrupt only if a majority agrees on a different hash, at the same compact revision
+//! and with no concurrent writes. A two-member cluster never has such a majority. Hashing reads all keys and blocks
+//! clients, so it runs only during an alarm, one member at a time.
 
 use std::collections::BTreeSet;
 

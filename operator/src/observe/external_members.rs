@@ -1,7 +1,7 @@
 //! Observes external members (those that this operator does not run), in this cluster or in a cluster to be joined.
 //!
-//! Invariants: external members are queried at their advertised client URLs, and only etcd identifies them. A member
-//! that cannot be queried is unknown.
+//! Invariants: external members are queried at their advertised client URLs, and are identified only by what etcd
+//! reports. If a member cannot be queried, its state is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ pub struct ExternalMembers {
     pub answers: BTreeMap<String, Result<MemberReport, String>>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
-    /// Learners and unresponsive external voters to which the leader has no connection.
+    /// IDs of the members that the leader has no connection to. Covers only learners and unresponsive external voters.
     pub unreached: BTreeSet<u64>,
     /// Whether the leader's peer connections could not be read, so that `unreached` is unknown.
     pub reach_is_unknown: bool,
@@ -87,8 +87,8 @@ pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
 }
 
 impl ExternalMembers {
-    /// Collects the known client URLs of external members, without querying them. Empty once all of this operator's
-    /// members have left.
+    /// Collects the known client URLs of external members, without querying them. Collects none once the cluster is
+    /// scaled to 0 and all of this operator's members have left the etcd cluster.
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
@@ -124,16 +124,16 @@ impl ExternalMembers {
     }
 }
 
-/// Whether `status.guest` may have been pruned while external members had the majority. An older CRD prunes that field
-/// together with the members' `endpoints`, which a majority of voters never lacks otherwise.
+/// Whether an older CRD may have pruned `status.guest`. Such a CRD also prunes the members' `endpoints`, so this is
+/// true if a majority of the voters are external members without `endpoints`, which has no other cause.
 pub(super) fn is_guest_field_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
 }
 
-/// Fetches the status at each URL. A member may have several URLs, so the timeout is shortened once `members` distinct
-/// members have responded.
+/// Fetches the status at each of `urls`. Once `members` distinct members have responded, waits only briefly for the
+/// remaining URLs, because one member may have several.
 pub(super) async fn fetch_statuses(
     urls: &BTreeSet<String>,
     members: usize,
@@ -287,8 +287,8 @@ async fn fetch_metrics_at(
 /// Returns the learners and unresponsive external voters that the leader is not connected to, or `None` if the leader's
 /// metrics cannot be read.
 ///
-/// etcd promotes such a learner anyway and then counts it towards quorum. It rejects new members while such a voter
-/// exists.
+/// etcd would promote a disconnected learner and then count it towards quorum. etcd rejects new members while a voter
+/// is disconnected.
 pub(super) async fn unreachable_from_leader(
     identity: &ClusterIdentity,
     observed: &Observed,

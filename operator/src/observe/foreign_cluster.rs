@@ -55,8 +55,8 @@ fn discard_reports_where(
     has_discarded
 }
 
-/// Returns an explanation if the pod's etcd exited because a port is in use. This detects a foreign etcd with TLS,
-/// which does not answer the operator.
+/// Returns an explanation if the pod's etcd exited because a port is in use. This is the only sign of a foreign etcd
+/// that uses TLS, because such an etcd does not answer the operator.
 pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     exit.message

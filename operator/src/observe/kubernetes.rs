@@ -28,7 +28,7 @@ use crate::{
     },
 };
 
-/// Time within which the StatefulSet controller creates a pod, unless a pod of that name is in the way.
+/// Time within which the StatefulSet controller creates a pod, unless a pod of that name still exists.
 const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// Observes the parts of a cluster's Kubernetes state that the caches do not show.
@@ -48,8 +48,8 @@ pub(crate) struct KubernetesObserver<'a> {
 }
 
 impl KubernetesObserver<'_> {
-    /// Adds the state that the caches do not show to `objects`. Returns whether pods are missing although nothing
-    /// prevents their creation.
+    /// Adds the state that the caches do not show to `objects`. Returns `true` if pods are missing although the API
+    /// server would admit them.
     pub(crate) async fn observe_uncached(
         &self,
         objects: &mut ClusterObjects,
@@ -143,8 +143,8 @@ impl KubernetesObserver<'_> {
     }
 }
 
-/// Rebuilds the member list from the PVCs when they have data but the status has no cluster ID. A recovery approval in
-/// the manifest is then void, because it was for an earlier outage.
+/// Rebuilds the status's member list from the PVCs if they hold data but the status has no cluster ID. `approved` is
+/// the recovery approval in the manifest. It is marked as void, because it was given for an earlier outage.
 fn recover_members_from_claims(
     identity: &ClusterIdentity,
     observed: &mut Observed,
@@ -209,7 +209,7 @@ fn missing_seeds(identity: &ClusterIdentity, observed: &Observed, now: Timestamp
     missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }
 
-/// Whether a learner has passed its deadline, so that it is removed unless it is making progress.
+/// Whether a member has been a learner for `timeout` or longer. The planner removes it unless it is making progress.
 fn has_overdue_learner(observed: &Observed, timeout: SignedDuration, now: Timestamp) -> bool {
     let mut members = observed.status.members.iter();
     members.any(|member| {

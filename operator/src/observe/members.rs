@@ -142,8 +142,8 @@ async fn scrape_metrics<const N: usize>(
     asked.into_iter().flatten().collect()
 }
 
-/// Metric for the number of applied Raft entries. After a restart, these are all the entries that the member knows to
-/// be committed.
+/// Metric for the number of applied Raft entries. After a restart, a member applies every entry that it knows to be
+/// committed.
 const APPLIED_METRIC: &str = "etcd_server_proposals_applied_total";
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
 /// Metric for the number of Raft snapshots that the member is receiving.
@@ -208,9 +208,9 @@ async fn fetch_status(
     answer
 }
 
-/// Reads the member list from voters that have a leader, the leader first, until a linearizable read succeeds. With
-/// authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases do not even report the
-/// leader.
+/// Reads the member list with a linearizable read. Tries the leader first, then the other voters that see a leader.
+/// With authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases do not even report
+/// the leader.
 async fn fetch_membership(
     observed: &Observed,
     locked: &[u32],

@@ -93,12 +93,12 @@ pub struct Observed {
     /// PVCs of an earlier cluster that this one is to adopt but has not adopted yet, by ordinal.
     pub left: BTreeMap<u32, ClaimView>,
     pub stateful_set: Option<StatefulSetView>,
-    /// The members' configuration files: name to content. None when the ConfigMap is not there.
+    /// The members' configuration files, by file name. `None` if the ConfigMap does not exist.
     pub config: Option<BTreeMap<String, String>>,
     /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
     pub reports: BTreeMap<u32, Result<MemberReport, String>>,
-    /// Split brain: the ID of the member that the status marks with `beganAgain`. Its response is excluded from
-    /// `reports`.
+    /// ID of a member that lost its data and bootstrapped an empty cluster (split brain; `beganAgain` in the status).
+    /// Its response is excluded from `reports`.
     pub second_cluster: Option<u64>,
     /// Database status of each responding member, by ordinal.
     pub databases: BTreeMap<u32, DatabaseStatus>,
@@ -108,8 +108,8 @@ pub struct Observed {
     /// restarted etcd opens its client port only after it has reached a quorum. Collected only while the membership is
     /// unknown.
     pub unserved: BTreeMap<u32, u64>,
-    /// The revision of each running member, read from metrics, by ordinal. Unlike the applied index, it survives a
-    /// kill. Collected only while the membership is unknown.
+    /// The revision of each running member, read from metrics, by ordinal. Unlike the applied index, the revision is
+    /// not lost when etcd is killed. Collected only while the membership is unknown.
     pub revisions: BTreeMap<u32, u64>,
     /// The last revision in the continuous backup. Collected only while the membership is unknown.
     pub logged_revision: Option<i64>,
@@ -121,7 +121,7 @@ pub struct Observed {
     pub refused_pods: BTreeMap<u32, String>,
     /// A write that Kubernetes rejected, as the operation and the API server's message.
     pub refused_write: Option<(String, String)>,
-    /// The reason why restarts for a new operator release must wait for other clusters, if they must.
+    /// Why this cluster must wait for other clusters before it restarts for a new operator release, if it must.
     pub release_waits: Option<String>,
     /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
@@ -132,7 +132,7 @@ pub struct Observed {
     /// The previous cluster with this name, if its PVCs still exist and the user has not approved adopting or ignoring
     /// them. Checked only before bootstrap.
     pub earlier: Option<EarlierCluster>,
-    /// Clusters with this name from before `earlier` whose PVCs also still exist.
+    /// Other deleted clusters with this name, older than `earlier`, whose PVCs also still exist.
     pub still_earlier: Vec<EarlierCluster>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
@@ -166,7 +166,7 @@ pub struct LiveObjects {
     pub stateful_set: Option<StatefulSet>,
     pub services: BTreeMap<String, Service>,
     pub budget: Option<PodDisruptionBudget>,
-    /// The NetworkPolicy: `None` if unknown, `Some(None)` if there is none.
+    /// The NetworkPolicy: `None` if its cache has not synced, `Some(None)` if the cluster has no policy.
     pub policy: Option<Option<NetworkPolicy>>,
     /// PVCs by ordinal.
     pub claims: BTreeMap<u32, PersistentVolumeClaim>,
@@ -192,8 +192,8 @@ pub struct PodView {
     pub trouble: Option<String>,
     /// Whether the etcd container's readiness probe succeeds.
     pub ready: bool,
-    /// When the readiness probe, a read that needs the leader, started failing after having succeeded in this run of
-    /// the container.
+    /// When the etcd container stopped being ready. Set only if it has been ready since it last started. The readiness
+    /// probe is a read that needs the leader.
     pub withdrawn: Option<Timestamp>,
     pub started: Option<Timestamp>,
     /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
@@ -271,21 +271,21 @@ pub struct ClaimView {
     pub class: Option<String>,
     /// Whether any node can mount the volume.
     pub home: VolumeReachability,
-    /// How a quorum recovery chose to retain the data on this PVC, if it did.
+    /// How this PVC's data is retained, if a quorum recovery excluded its member.
     pub kept: Option<DataRetention>,
     /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// The data directory of the cluster being replaced, if that data has been backed up.
+    /// For an in-place restore, the directory with the data of the cluster being replaced, if that data is backed up.
     pub backed_up: Option<String>,
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
     /// The cluster and member whose data the PVC holds, according to its annotation.
     pub data_of: Option<MemberAnnotation>,
-    /// The size and pod template that the cluster had, if the PVC was created to bootstrap it.
+    /// The cluster size and pod template hash that the PVC was created for. Set only on PVCs created for bootstrap.
     pub first_seed: Option<String>,
-    /// A reduced number of initial members, if not all seed pods could start.
+    /// The annotation that limits the number of initial members. Set if not all seed pods could start.
     pub seed_limit: Option<String>,
 }
 
@@ -331,7 +331,7 @@ pub struct StatefulSetView {
     ///
     /// [`RENDERING`]: crate::resources::stateful_set::RENDERING
     pub rendering: u32,
-    /// Whether the pod template itself has the restart annotation, in which case it is ignored on pods.
+    /// Whether the pod template has the restart annotation. Pods then inherit it, so it is no restart request on a pod.
     pub asks_for_restarts: bool,
 }
 
@@ -449,8 +449,8 @@ impl Observed {
         self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether any external member is a voter. If none responds, those listed in the `remove-members` annotation are
-    /// not counted, because without quorum they can never be removed.
+    /// Whether any external member is a voter. If no external member responds, ignores those that the `remove-members`
+    /// annotation lists, because they can never be removed without quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let any_answers = self.others.reports().next().is_some();

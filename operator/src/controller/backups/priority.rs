@@ -1,5 +1,5 @@
-//! Gives on-demand backups priority over scheduled ones, which would starve them when backups take longer than the
-//! schedule's period.
+//! Gives on-demand backups priority over scheduled ones. Otherwise, if backups take longer than the schedule's period,
+//! an on-demand backup would never start.
 
 use std::{
     collections::BTreeMap,
@@ -17,8 +17,8 @@ const PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(in crate::controller) struct BackupPriority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
 
 impl BackupPriority {
-    /// Records that an on-demand backup wants to start. For a scheduled backup, fails with the name of a waiting
-    /// on-demand one.
+    /// Checks whether the backup `name` may start. An on-demand backup always may, and is recorded as waiting. A
+    /// scheduled backup may not while an on-demand one is waiting; the error is the name of the waiting backup.
     pub(super) fn request_start(
         &self,
         cluster: &[String; 2],

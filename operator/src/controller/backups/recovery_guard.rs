@@ -12,7 +12,7 @@ use crate::{
     observe::{AgentPod, AgentState, agent_pod_view},
 };
 
-/// Backup pod annotation with the cluster's number of quorum recoveries at pod creation. Absent for 0.
+/// Annotation on a backup pod: the cluster's quorum recovery count when the pod was created. Absent for 0.
 const RECOVERIES_ANNOTATION: &str = "etcd.etcd.io/recoveries";
 
 pub(super) fn recovery_count(cluster: &EtcdCluster) -> u32 {

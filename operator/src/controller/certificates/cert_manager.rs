@@ -59,7 +59,7 @@ const ISSUANCE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The result of obtaining an externally signed server certificate.
 pub(super) struct IssuanceResult {
-    /// The usable certificate, or the reason why there is none.
+    /// The certificate, or the reason why no usable certificate exists.
     pub(super) own: Result<ExternalCertificate, String>,
     /// Whether cert-manager is expected to issue a new certificate soon.
     pub(super) is_awaited: bool,
@@ -116,7 +116,7 @@ impl CertificateReconciler<'_> {
         })
     }
 
-    /// Creates or updates the `Certificate`. Returns it if it was already up to date, or `None` after a write.
+    /// Creates or updates the `Certificate`. Returns the existing object if it needed no write, and `None` otherwise.
     async fn ensure_certificate_resource(
         &self,
         issuer: &IssuerReference,

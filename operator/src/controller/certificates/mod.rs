@@ -38,8 +38,8 @@ use crate::{
 use cert_manager::IssuanceResult;
 use missing_secrets::is_client_secret_missing;
 
-/// Settings for replacing a deleted Secret after the spec has switched TLS off. Members need certificates until the last
-/// of them has stopped using TLS.
+/// TLS settings for recreating the members' Secret if it is deleted after the spec has switched TLS off. Members need
+/// certificates until the last member has stopped using TLS.
 static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
     mode: TlsMode::Preferred,
     client_certificates: false,
@@ -219,7 +219,7 @@ impl CertificateReconciler<'_> {
         Ok((self.build_certificates(&in_use, None, BTreeSet::new())?, false))
     }
 
-    /// Advances the certificates by one rotation step. Returns them, and whether no further step is pending.
+    /// Advances the rotation by one step. Returns the certificates, and `true` if no further step is pending.
     async fn advance_rotation(&self) -> Result<(Certificates, bool), CertificateError> {
         let identity = &self.desired.identity;
         let kept = self.get_cluster_object::<Secret>(&identity.tls_secret_name()).await?;
@@ -283,8 +283,8 @@ impl CertificateReconciler<'_> {
         Ok((certificates, settled))
     }
 
-    /// Keeps the certificates unchanged while TLS is being disabled. Members that started before the Secret was
-    /// replaced still need a restart.
+    /// Keeps the certificates `in_use` while TLS is being disabled. Also returns whether every running member trusts
+    /// them: a member that started before the Secret was recreated does not, and needs a restart.
     async fn keep_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
@@ -364,7 +364,7 @@ impl CertificateReconciler<'_> {
         self.accepted.iter().all(|name| *name == current)
     }
 
-    /// Returns the trusted-CA ConfigMaps of running members that are missing or share no CA with the current one.
+    /// Returns the names of the running members' trusted-CA ConfigMaps that are missing or share no CA with `in_use`.
     async fn disjoint_trust_bundles(
         &self,
         in_use: &ActiveCertificates,
@@ -395,7 +395,7 @@ impl CertificateReconciler<'_> {
         self.context.backend.clock.now()
     }
 
-    /// Loads the cluster's CAs, rotating them when due. Creates new ones if their Secret is missing.
+    /// Loads the cluster's CAs and rotates those that are due. Creates new CAs if the CA Secret is missing.
     async fn ensure_signers(&self) -> Result<ClusterCas, CertificateError> {
         let (identity, now) = (&self.desired.identity, self.now());
         let kept = self.get_cluster_object::<Secret>(&identity.ca_secret_name()).await?;

@@ -57,7 +57,7 @@ impl CertificateReconciler<'_> {
         )))
     }
 
-    /// Creates the object, or updates it if it has not changed since `seen` was read.
+    /// Creates `rendered` if `seen` is `None`. Otherwise updates the object, if it is still the version `seen`.
     pub(super) async fn create_or_update<K: Namespaced>(
         &self,
         seen: Option<&K>,

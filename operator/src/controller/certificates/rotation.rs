@@ -31,7 +31,7 @@ impl CertificateReconciler<'_> {
         before.next_step_with_policy(&target, policy)
     }
 
-    /// Whether every member's client and peer certificates verify against only the CAs in `next`.
+    /// Whether every member presents client and peer certificates that the CAs in `next` can verify.
     async fn all_members_verify_with(&self, next: &ActiveCertificates) -> Result<bool, TlsError> {
         let (server, names) = (&next.server.certificate, self.client_facing_names());
         let (cas, operator) = (&next.authorities, Some(&next.operator));

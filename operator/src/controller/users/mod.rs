@@ -49,8 +49,8 @@ impl UserCondition {
 }
 
 impl ReconcileRound<'_> {
-    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` while restarting a member
-    /// would lock clients out, because auth is still enabled.
+    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` if the spec no longer requires
+    /// client certificates but auth may still be enabled: restarting a member would then lock clients out.
     pub(super) async fn reconcile_users(
         &self,
         observed: &Observed,
@@ -258,7 +258,7 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
         && pods.all(|pod| requires_certs(pod.tls, pod.template.as_ref()))
 }
 
-/// Reads etcd's auth state for the desired users and for any other users that an operator created.
+/// Reads etcd's auth state for the users in `target`, the root and shared users, and users that an operator created.
 async fn read_auth_state(
     member: &MemberClient,
     target: &BTreeMap<String, Permissions>,
@@ -330,8 +330,8 @@ fn user_status(
     status
 }
 
-/// Reports `ClusterNotFound` on EtcdUsers whose cluster does not exist. Each cluster's reconcile handles all other
-/// users.
+/// Reports `ClusterNotFound` on EtcdUsers whose cluster does not exist. Every other EtcdUser gets its status from the
+/// reconcile of its cluster.
 pub(super) async fn report_orphaned_users(context: Arc<ReconcileContext>) {
     loop {
         let changed = context.stores.changed.notified();

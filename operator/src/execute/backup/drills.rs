@@ -31,7 +31,7 @@ const NO_BACKUP_MESSAGE: &str =
     "this cluster has no completed EtcdBackup for a restore drill; create a new backup";
 
 impl Executor<'_> {
-    /// Starts a drill of `backup` and returns the new drill status, which is `started` on success.
+    /// Starts a drill of `backup` and returns the new drill status. On success, that is the `started` argument.
     pub(in crate::execute) async fn start_drill(
         &self,
         backup: &str,
@@ -97,8 +97,8 @@ impl Executor<'_> {
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
-    /// Whether this scheduled backup may already have a pod that the planner has not seen. Such a pod could prune the
-    /// backup that the drill needs.
+    /// Whether `backup` is a scheduled backup of this cluster that may already have a pod, unknown to the planner. That
+    /// pod could prune the backup that the drill needs.
     fn may_prune_backups(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
@@ -159,7 +159,7 @@ fn build_drill_cluster(
     drill
 }
 
-/// Returns the backup's etcd version if it is too new for `than` to read, as after a downgrade.
+/// Returns the backup's etcd version if etcd version `than` is too old to read the backup, as after a downgrade.
 fn newer_backup_version(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     than.check_can_restore(made).err().map(|it| it.made)
@@ -177,9 +177,9 @@ fn remove_labels_and_affinity(template: &mut PodTemplate) {
     }
 }
 
-/// Removes settings that may expose the drill pod as a member of the source cluster: host networking, and sidecars and
-/// lifecycle hooks, which may register it externally. Also removes readiness gates, which may need that registration.
-/// Ordinary init containers stay, because etcd may depend on them.
+/// Removes settings that could make the drill pod appear as a member of the source cluster: host networking, sidecars
+/// and lifecycle hooks. The last two may register the pod with an external service. Also removes readiness gates, which
+/// may wait for that registration. Ordinary init containers stay, because etcd may depend on them.
 fn remove_external_exposure(template: &mut PodTemplate) {
     let spec = &mut template.spec;
     spec.remove("hostNetwork");

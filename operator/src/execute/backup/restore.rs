@@ -69,7 +69,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Patches the first member's PVC, if it is still the version that was observed.
+    /// Marks the restored data on the first member's PVC as discarded, unless the PVC has changed.
     pub(in crate::execute) async fn discard_restored_data(
         &self,
         uid: &str,

@@ -30,11 +30,12 @@ pub(crate) enum TaskResult {
     Scheduled(Timestamp),
     /// The new value of `status.backup.drill`.
     Drill(DrillStatus),
-    /// This drill cluster was compared with its backup.
+    /// The result of comparing this drill cluster with its backup. `None` after a transient failure.
     Compared(Option<DrillStatus>),
     /// The time and message of a failure to create a backup or the log archiver.
     Failed(Timestamp, String),
-    /// The request and the API server's message. Separate from `Failed`: not every cluster has a backup condition.
+    /// A request that the API server rejected, and its message. `Failed` does not fit: it is shown in the backup
+    /// condition, which not every cluster has.
     Rejected(String, String),
 }
 
@@ -53,7 +54,7 @@ impl TaskResult {
     }
 }
 
-/// Returns the state that the status is written from: the observation plus the results of the tasks.
+/// Returns `observed` with the tasks' `results` recorded in it. The status is computed from the returned state.
 pub(crate) fn state_after_tasks(
     observed: &Observed,
     results: Vec<TaskResult>,
@@ -161,7 +162,8 @@ impl Executor<'_> {
         self.namespaced_api::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
 
-    /// Creates an EtcdBackup, annotated with the reason for it. Unless the reason names a store, it uses the cluster's.
+    /// Creates an EtcdBackup with `why` in an annotation. A backup before a restore goes to the store of the restore
+    /// source; any other goes to the cluster's store.
     async fn create_backup(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match why {

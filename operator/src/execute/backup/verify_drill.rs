@@ -102,8 +102,8 @@ impl Executor<'_> {
     }
 }
 
-/// Compacts to the backup's compact revision, then hashes the keys at `revision`. A cluster restored from an earlier
-/// backup has more history, and etcd caches hashes, so the compaction must come first.
+/// Compacts to `compacted`, the backup's compact revision, and then hashes the keys at `revision`. A cluster restored
+/// from an earlier backup has extra history. It must be compacted before the first hash, because etcd caches hashes.
 async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,

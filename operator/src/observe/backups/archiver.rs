@@ -31,7 +31,7 @@ pub struct ArchiverView {
     pub is_over: bool,
     /// The pod's creation time, if the agent exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod.
     pub outdated_since: Option<Timestamp>,
-    /// When the container exited because it needs a new full backup.
+    /// When the agent container exited to ask for a new full backup.
     pub wants_backup: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,

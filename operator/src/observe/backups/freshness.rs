@@ -32,8 +32,8 @@ impl BackupTimes {
     }
 }
 
-/// Whether the last backup in `made` (sorted by creation time) has all of the cluster's writes, except possibly the
-/// last minute's.
+/// Whether the last backup in `made` contains all of the cluster's writes, except possibly those of the last minute.
+/// `made` is sorted by creation time.
 pub(in crate::observe) fn is_backup_fresh(
     made: &[BackupTimes],
     observed: &Observed,

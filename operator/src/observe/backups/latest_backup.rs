@@ -1,7 +1,7 @@
 //! Tracks the latest backup of each cluster from EtcdBackup watch events.
 //!
 //! Invariants: the order of events does not matter. A complete backup still counts after its EtcdBackup is deleted,
-//! because the data stays in the store. A backup that is deleted earlier never completes.
+//! because the data stays in the store. A backup whose EtcdBackup is deleted before completion never completes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,7 +44,7 @@ struct TrackerState {
     listed: BTreeSet<ObjectKey>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
-    /// Per cluster, the time of the log archiver's request for a full backup: as reported, and as corrected.
+    /// Per cluster, when the log archiver requested a full backup: as reported, and as limited by `clamp_request_time`.
     requests: BTreeMap<ObjectKey, (Timestamp, Timestamp)>,
 }
 
@@ -90,10 +90,11 @@ impl LatestBackups {
         })
     }
 
-    /// Returns the time of the log archiver's request for a full backup, but no later than when it was first observed.
+    /// Returns when the log archiver requested a full backup: the earlier of `reported` and when the request was first
+    /// seen.
     ///
-    /// The reported time comes from the node's clock. If that is ahead, a backup made for the request would seem to
-    /// predate it, and the operator would create the backup again under the same name once it is pruned.
+    /// The reported time comes from the node's clock. If that clock is ahead, the backup would seem older than the
+    /// request. After the backup is pruned, the operator would then create it again under the same name.
     pub(super) fn clamp_request_time(
         &self,
         identity: &ClusterIdentity,
@@ -190,7 +191,7 @@ pub struct LatestBackup {
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
-    /// Creation time and message of a newer backup that has not completed.
+    /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,
     /// Creation times of the backups that the log archiver has requested since `last_other`.
     pub for_log: BTreeSet<Timestamp>,

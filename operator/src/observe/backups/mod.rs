@@ -104,8 +104,8 @@ fn pending_upgrade_backup(
     missing_upgrade_backup(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
-/// Returns the name of the backup needed before moving to version `to`, or `None` if it is complete. A backup from an
-/// earlier move to the same version is not reused, because it lacks later writes.
+/// Returns the name of the backup that must complete before the cluster moves to version `to`, or `None` once it has
+/// completed. A backup from an earlier move to that version is not reused, because it lacks later writes.
 fn missing_upgrade_backup(
     identity: &ClusterIdentity,
     to: EtcdVersion,

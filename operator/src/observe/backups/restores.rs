@@ -1,8 +1,8 @@
 //! Resolves the source of a restore, for a new cluster (`spec.bootstrap.restore`) or in place (the `restore`
 //! annotation).
 //!
-//! Invariants: an in-place request names the etcd cluster ID, so it applies once and to no other cluster. Nothing here
-//! writes.
+//! Invariants: an in-place request names the etcd cluster ID, which the restore changes. The request therefore applies
+//! only once, and only to that cluster. Nothing here writes.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client, ResourceExt, api::ListParams};
@@ -41,7 +41,7 @@ const MIN_RESTORE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch
 /// A failed pre-restore backup is retried this long after its creation.
 const BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// A backup created more than this long before the request belongs to an earlier request with the same target.
+/// A pre-restore backup that is more than this much older than the request was made for an earlier, identical request.
 const REQUEST_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
@@ -82,8 +82,8 @@ pub(crate) fn first_member_data_dir(
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
-/// Returns the data directory left on member 0's volume by the cluster that an earlier in-place restore replaced.
-/// `None` if that restore did not finish, because the directory then holds the current data.
+/// Returns the directory on member 0's volume that still holds the data from before an earlier in-place restore.
+/// Returns `None` if that restore did not finish, because the directory then holds the current data.
 fn replaced_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) =
@@ -104,14 +104,14 @@ pub struct RestoreView {
     pub first: PreRestoreBackup,
 }
 
-/// The annotation that requests an in-place restore, and the typed causes behind its [`RestoreView`].
+/// The annotation that requests an in-place restore, and machine-readable reasons for the state of its [`RestoreView`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoreRequest {
     /// The annotation's value.
     pub value: String,
     /// Start of the outage that the request is limited to, if any.
     pub outage: Option<Timestamp>,
-    /// Whether the source is an error only because the API server did not answer.
+    /// Whether the restore source could not be resolved only because the API server did not answer.
     pub is_source_unknown: bool,
     /// Why the backup of the current data is not complete.
     pub backup_reason: Option<BackupWaitReason>,
@@ -170,12 +170,12 @@ pub enum PreRestoreBackup {
 struct ParsedRequest<'a> {
     backup: &'a str,
     anyway: bool,
-    /// When the outage began for which the operator has recommended this request.
+    /// Start of the outage that the request is limited to. The operator includes it in the request that it recommends.
     outage: Option<Timestamp>,
 }
 
-/// Parses the `restore` annotation for the etcd cluster with this ID. Returns `None` if it names another ID, as it does
-/// once the restore is done.
+/// Parses the `restore` annotation `value` for the etcd cluster with the ID `cluster`. Returns `None` if `value` names
+/// another ID. That is the case after the restore, because a restore changes the cluster ID.
 fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedRequest<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
@@ -201,8 +201,8 @@ fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedReque
     }
 }
 
-/// Adds the decryption key Secret to `source`. Fails if a named backup is encrypted and the spec path `place` sets no
-/// Secret. For point-in-time recovery, only the store shows whether a key is needed.
+/// Adds the decryption key Secret `keys` to `source`. Fails if `keys` is `None` and a named backup is encrypted; the
+/// error cites the spec path `place`. For point-in-time recovery, only the store shows whether a key is needed.
 fn with_decryption_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
@@ -217,8 +217,8 @@ fn with_decryption_keys(
     Ok(RestoreSource { keys, ..source })
 }
 
-/// The last full backup before a target, or else the first one after it. It estimates the space and the etcd version that the
-/// restore needs.
+/// Returns the last full backup before the target `to`, or else the first one after it. The operator estimates from
+/// this backup how much space and which etcd version the restore needs.
 fn base_backup_for<'a>(
     backups: &'a [EtcdBackup],
     identity: &ClusterIdentity,
@@ -251,8 +251,8 @@ impl RestoreResolver<'_> {
         self.observe_requested_restore(observed, now).await.0
     }
 
-    /// Returns the requested restore and the annotation that requests it. A rejected request has no view and causes no
-    /// API call.
+    /// Returns the requested restore and the annotation that requests it. If the status shows the request as rejected,
+    /// returns only the annotation and makes no API call.
     pub(crate) async fn observe_requested_restore(
         &self,
         observed: &Observed,
@@ -519,7 +519,7 @@ impl RestoreResolver<'_> {
         }
     }
 
-    /// Returns the current `spec.backup`. A drill cluster has none, and uses that of its owner.
+    /// Returns the current `spec.backup`. For a drill cluster, which has none, returns that of its owner.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, SourceError> {
         if !self.is_drill() {
             return Ok(self.cluster.spec.backup.clone());
@@ -536,8 +536,8 @@ impl RestoreResolver<'_> {
         found.map_err(|it| SourceError::from_api_error(&format!("read EtcdCluster {name}"), &it))
     }
 
-    /// Resolves an EtcdBackup whose status was dropped by a tool that copies namespaces. If its cluster is not running,
-    /// it cannot be a pending backup, so it is looked up in the store by name.
+    /// Resolves an EtcdBackup without a status, as left by a tool that copies namespaces, by its name in the store.
+    /// Returns `None` if it belongs to another cluster that is bootstrapped, because it may then be pending.
     async fn resolve_statusless_backup(
         &self,
         name: &str,
@@ -564,8 +564,8 @@ impl RestoreResolver<'_> {
         }))
     }
 
-    /// Checks, before any member is stopped, that the backup is not from a later minor release of etcd, and that the
-    /// cluster uses client certificates if the backup has authentication enabled.
+    /// Fails if the backup is from a later minor release of etcd, or if it has authentication enabled and the cluster
+    /// does not require client certificates. Runs before any member is stopped.
     fn check_compatible(&self, name: &str, status: &EtcdBackupStatus) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
         if let Err(why) = self.desired.version.check_can_restore(made) {

@@ -1,13 +1,13 @@
 //! Decides whether a restore with `/anyway` may skip the backup of the current data.
 //!
 //! For an encrypted source, serving members are not stopped until a pod has verified the decryption keys. The operator
-//! cannot read the keys, so it relies on the pod of the skipped backup, which reports a wrong key before any other
-//! failure.
+//! cannot read the keys. It relies on the pod of the pre-restore backup, which checks the keys first: if that pod fails
+//! at a later step, the keys are correct.
 
 use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Observed};
 
-/// Whether the restore may proceed without a backup of the current data. `is_saved` is whether that backup is complete,
-/// and `reason` is why it is not.
+/// Whether the restore may proceed without a backup of the current data. `is_saved` means that this backup is complete.
+/// If it is incomplete, `reason` says why.
 pub(in crate::observe) fn may_skip_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,

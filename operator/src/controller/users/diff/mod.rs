@@ -82,7 +82,7 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
     if all.is_empty() { "may do nothing".to_owned() } else { format!("may {}", all.join(", ")) }
 }
 
-/// Returns warnings for the EtcdUser's status, given the etcd version that a member runs.
+/// Returns warnings for the EtcdUser's status. `runs` is the etcd version that a member runs, if known.
 #[must_use]
 pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
     let mut all = Vec::new();

@@ -161,8 +161,8 @@ fn finish_time(status: &PodStatus) -> Option<Timestamp> {
     times.max()
 }
 
-/// Returns the reason why a pod is blocked. Normal startup states are ignored, as are other containers once one of the
-/// operator's is running.
+/// Returns the reason why a pod is blocked. Ignores normal startup states. Once one of the operator's containers is
+/// running, also ignores containers that are still waiting.
 fn blocked_reason(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);

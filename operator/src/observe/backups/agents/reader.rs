@@ -11,14 +11,15 @@ use crate::{
     resources::{backup::agent_pod::AGENT_CONTAINER, pod::ETCD_CONTAINER},
 };
 
-/// After more restarts than this, the last exit is reported even while the next attempt runs.
+/// Once the sidecar has restarted more often than this, its last exit is reported even while it is running again.
 const MAX_TOLERATED_RESTARTS: i32 = 2;
 
-/// Log fragments that etcd 3.6 prints for v2 keys in the WAL (a stack frame, because the message is truncated) and in a
-/// Raft snapshot.
+/// Log fragments that show that etcd 3.6 found v2 keys. The first is for keys in the WAL, and is a stack frame because
+/// the error message itself is cut off. The second is for keys in a Raft snapshot.
 const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
-/// Returns why the etcd sidecar last exited, starting with its first exit. `None` once the agent has its snapshot.
+/// Returns why the etcd sidecar last exited. Returns `None` if the agent container has finished, or if the sidecar is
+/// running and has restarted at most `MAX_TOLERATED_RESTARTS` times.
 pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
