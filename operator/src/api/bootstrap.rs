@@ -89,6 +89,7 @@ impl Restore {
         *self == Self::default()
     }
 
+    /// Returns a restore from the EtcdBackup `name` in the same namespace.
     #[must_use]
     pub fn from_backup(name: &str) -> Self {
         Self { backup_ref: Some(BackupReference { name: name.to_owned() }), ..Self::default() }
@@ -114,6 +115,7 @@ fn default_backup_name() -> String {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupReference {
+    /// Name of the EtcdBackup.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }

@@ -16,6 +16,7 @@ const OPERATOR_MANAGED_FIELDS: [&str; 4] =
 /// The Service types that have a cluster IP.
 const ALLOWED_SERVICE_TYPES: [&str; 3] = ["ClusterIP", "NodePort", "LoadBalancer"];
 
+/// Customization of the client Service.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientService {

@@ -41,6 +41,7 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::keys_and_values")]
     pub node_selector: BTreeMap<String, String>,
 
+    /// Tolerations of the member pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::tolerations")]
     pub tolerations: Vec<Toleration>,
@@ -55,6 +56,7 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::topology_spread_constraints")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
 
+    /// PriorityClass of the member pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
@@ -65,6 +67,7 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::security_context")]
     pub security_context: Option<PodSecurityContext>,
 
+    /// Secrets for pulling the etcd image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::pull_secrets")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
@@ -81,10 +84,12 @@ pub struct PodTemplate {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodMetadata {
+    /// Labels to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::keys_and_values")]
     pub labels: BTreeMap<String, String>,
 
+    /// Annotations to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::keys_and_values")]
     pub annotations: BTreeMap<String, String>,
