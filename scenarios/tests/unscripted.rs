@@ -35,7 +35,7 @@ fn run_scenario_text(text: &str, options: &[&str]) -> Value {
 #[test]
 fn the_example_in_the_manual_passes() {
     let page = read_workspace_file("docs/harness/search.md");
-    let example = page.split("```").find(|block| block.starts_with("\nunscripted\n"));
+    let example = page.split("```").find_map(|block| block.strip_prefix("scenario\n"));
     let report = run_scenario_text(example.expect("an example"), &["--strict"]);
     assert_eq!(report["verdict"], "pass", "{report}");
 }
