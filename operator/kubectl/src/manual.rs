@@ -89,6 +89,21 @@ mod tests {
     }
 
     #[test]
+    fn relative_links_are_rewritten() {
+        assert_eq!(
+            with_absolute_links("[a](a.md#b) [d](https://d) [e](../e.md) [f](../../f.md)"),
+            "[a](docs/runbooks/a.md#b) [d](https://d) [e](docs/e.md) [f](f.md)"
+        );
+    }
+
+    #[test]
+    fn an_anchor_links_to_the_page_of_its_section() {
+        let section = with_absolute_links(find_section("MemberUnhealthy").expect("a section"));
+        let link = "](docs/runbooks/quorum-loss.md#a-pvc-was-deleted-while-its-member-runs)";
+        assert!(section.contains(link), "{section}");
+    }
+
+    #[test]
     fn every_rewritten_link_names_a_file_of_the_repository() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let text: String = sections().map(with_absolute_links).collect();

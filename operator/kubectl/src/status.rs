@@ -209,9 +209,15 @@ mod tests {
 
     #[test]
     fn objects_of_a_cluster_with_a_longer_name_are_excluded() {
-        for own in
-            ["demo", "demo-12", "demo-0-seed", "demo-drill-0", "demo-follow", "data-5f1c-demo-0"]
-        {
+        for own in [
+            "demo",
+            "demo-0",
+            "demo-12",
+            "demo-0-seed",
+            "demo-drill-0",
+            "demo-follow",
+            "data-5f1c-demo-0",
+        ] {
             assert!(belongs_to_cluster(own, "demo"), "{own}");
         }
         for other in ["demo-other", "demo-other-0", "demo-2-0", "data-5f1c-demo-other-0"] {
