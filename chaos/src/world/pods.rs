@@ -42,12 +42,7 @@ impl SimPods {
 
     /// Starts the simulated S3 server on a host of its own.
     pub async fn start_s3(&self) -> io::Result<()> {
-        let net = self.world.net();
-        let host = net.add_host("s3")?;
-        let listener = net.bind(host, S3_PORT).await?;
-        net.spawn(host, Box::pin(self.s3.clone().serve(listener)));
-        self.world.names().add_static_entry(S3_HOST, net.ip(host));
-        Ok(())
+        self.world.serve_s3(self.s3.clone(), "s3", S3_HOST, S3_PORT).await
     }
 
     /// Returns the key and content of every object in the simulated S3 bucket.

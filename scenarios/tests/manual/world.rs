@@ -121,10 +121,8 @@ impl World {
         let bucket = store["bucket"].as_str().ok_or("the S3 store has no bucket")?.to_owned();
         let (world, name) = (&self.sim.world, format!("{bucket}.s3.test"));
         if self.buckets.insert(bucket.clone()) {
-            let host = world.net().add_host(&name).expect("a host");
-            let listener = world.net().bind(host, S3_PORT).await.expect("a free port");
-            world.net().spawn(host, Box::pin(S3::new(&bucket, *world.clock()).serve(listener)));
-            world.names().add_static_entry(&name, world.net().ip(host));
+            let s3 = S3::new(&bucket, *world.clock());
+            world.serve_s3(s3, &name, &name, S3_PORT).await.expect("a host");
         }
         store["endpoint"] = json!(format!("http://{name}:{S3_PORT}"));
         if let Some(name) = store["credentialsSecretRef"]["name"].as_str() {

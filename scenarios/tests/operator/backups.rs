@@ -242,13 +242,9 @@ fn a_backup_may_have_any_name() {
 
 /// Starts a simulated S3 server and creates a cluster that stores its backups there.
 pub async fn create_cluster_with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
-    let net = stage.sim.world.net();
-    let store = S3::new("backups", *stage.sim.world.clock());
-    let host = net.add_host("store").expect("an answer");
-    let listener = net.bind(host, 9000).await.expect("an answer");
-    net.spawn(host, Box::pin(store.clone().serve(listener)));
-    let ip = net.ip(host);
-    stage.sim.world.names().add_static_entry("store.example", ip);
+    let world = &stage.sim.world;
+    let store = S3::new("backups", *world.clock());
+    world.serve_s3(store.clone(), "store", "store.example", 9000).await.expect("a host");
     let secret: Secret = serde_json::from_value(json!({
         "metadata": {"name": "keys"},
         "stringData": {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"},

@@ -57,6 +57,7 @@ use crate::{
         runtime::ContainerRuntime,
     },
     net::{HostId, Net, Resolve},
+    s3::S3,
     trace::Trace,
 };
 pub use interceptor::{
@@ -222,6 +223,19 @@ impl World {
     pub(crate) fn dns_records(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
         let zone = self.inner.plane.lock().zone();
         zone.lock().addresses_by_name(self.clock().now())
+    }
+
+    /// Serves `s3` on `port` of a new host called `host`, which pods reach as `dns_name`.
+    ///
+    /// # Errors
+    /// If the network has no address left.
+    pub async fn serve_s3(&self, s3: S3, host: &str, dns_name: &str, port: u16) -> io::Result<()> {
+        let net = self.net();
+        let host = net.add_host(host)?;
+        let listener = net.bind(host, port).await?;
+        net.spawn(host, Box::pin(s3.serve(listener)));
+        self.names().add_static_entry(dns_name, net.ip(host));
+        Ok(())
     }
 
     /// Returns the name resolver shared by all hosts.

@@ -98,11 +98,8 @@ async fn run_cluster(
 }
 
 async fn start_s3(world: &World) -> io::Result<()> {
-    let (net, clock) = (world.net(), *world.clock());
-    let host = net.add_host("s3")?;
-    let listener = net.bind(host, S3_PORT).await?;
-    net.spawn(host, Box::pin(S3::new(BUCKET, clock).serve(listener)));
-    world.names().add_static_entry(S3_HOST, net.ip(host));
+    let clock = *world.clock();
+    world.serve_s3(S3::new(BUCKET, clock), "s3", S3_HOST, S3_PORT).await?;
     // The server accepts any keys, but the agent requires some.
     let secret = json!({
         "metadata": {"namespace": "default", "name": S3_SECRET},
