@@ -210,8 +210,15 @@ mod tests {
 
     #[test]
     fn failures_that_differ_only_in_numbers_are_equal() {
-        for reason in ["demo-2 does not answer", "demo-4 does not answer"] {
-            assert_eq!(normalize_reason(reason), "# does not answer");
+        for (line, missing) in [
+            ("expect 3 members within 5m", "demo-2 does not answer"),
+            ("expect 5 members within 1m", "demo-4 does not answer"),
+        ] {
+            let reason = format!("`{line}` did not come true: {missing}");
+            let mut outcome =
+                crate::report::run::RunResult::crashed(reason, Duration::ZERO).outcome;
+            (outcome.verdict, outcome.unmet) = (Verdict::Liveness, Some(missing.to_owned()));
+            assert_eq!(Attempt::from_outcome(1, &outcome, 0).symptom.what, "# does not answer");
         }
     }
 }

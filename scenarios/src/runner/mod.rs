@@ -148,7 +148,7 @@ pub async fn run_request(
 /// Returns the timeout for a whole run, on the world's clock: twice the scenario's waits and timeouts, plus a margin.
 fn run_timeout(scenario: &Scenario) -> Duration {
     const TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
-    let instructions = scenario.steps.iter().flat_map(|step| &step.instructions);
+    let instructions = scenario.instructions();
     let spans = instructions.map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span)) => span.duration(),
         Instruction::Do(_) => Duration::ZERO,
@@ -336,7 +336,7 @@ impl ScenarioRun<'_> {
 
     /// Starts the watch client if the scenario has traffic and includes a restore.
     fn start_watcher(&mut self) {
-        let instructions = self.scenario.steps.iter().flat_map(|step| &step.instructions);
+        let instructions = self.scenario.instructions();
         let mut effects = instructions.filter_map(|instruction| match instruction {
             Instruction::Do(Action::User(action)) => Some(action.row.data),
             _ => None,

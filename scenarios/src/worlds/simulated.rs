@@ -76,7 +76,7 @@ pub async fn run(
 }
 
 fn has_volume_rollback(scenario: &Scenario) -> bool {
-    scenario.steps.iter().flat_map(|step| &step.instructions).any(|instruction| {
+    scenario.instructions().any(|instruction| {
         matches!(instruction, Instruction::Do(Action::Strike(injection))
             if injection.fault.definition().damage == Some(DamageKind::Rollback))
     })

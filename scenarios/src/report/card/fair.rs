@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::offered::{first_non_portable_sentence, instructions, substitute_wait};
+use super::offered::{first_non_portable_sentence, substitute_wait};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
 /// The time added to every timeout. The slowest known operator adds two members, without faults, in under half of it.
@@ -22,7 +22,7 @@ const MAX_TOTAL_WAIT: Duration = Duration::from_secs(240);
 /// such as status messages or migrating off deleted PVCs.
 #[must_use]
 pub fn is_scored_by_default(scenario: &Scenario) -> bool {
-    let waits = instructions(scenario).map(|instruction| match instruction {
+    let waits = scenario.instructions().map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span))
         | Instruction::Expect(Expectation::Stays { lasting: span, .. }) => span.duration(),
         Instruction::Expect(it) if it.max_duration() > MAX_TOTAL_WAIT * 2 => it.max_duration(),
@@ -36,7 +36,7 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
     first_non_portable_sentence(scenario).is_none()
-        && !instructions(scenario).any(is_special)
+        && !scenario.instructions().any(is_special)
         && waits.sum::<Duration>() <= MAX_TOTAL_WAIT
 }
 
@@ -44,7 +44,7 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
 #[must_use]
 pub fn relax_scenario(mut scenario: Scenario) -> Scenario {
     let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.definition().destroys_data);
-    let needs_repair = instructions(&scenario).any(destroys);
+    let needs_repair = scenario.instructions().any(destroys);
     let more = if needs_repair { REPAIR_TIMEOUT_EXTENSION } else { TIMEOUT_EXTENSION };
     for step in &mut scenario.steps {
         step.instructions =

@@ -64,10 +64,6 @@ pub struct SupportedScenario {
 #[error("not offered: `{0}`")]
 pub struct UnsupportedSentence(pub String);
 
-pub(super) fn instructions(scenario: &Scenario) -> impl Iterator<Item = &Instruction> {
-    scenario.steps.iter().flat_map(|step| &step.instructions)
-}
-
 /// Returns the first sentence of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
 pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
@@ -78,7 +74,7 @@ pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
     let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_change(action).is_none());
-    heading.or_else(|| instructions(scenario).find(is_ours).map(ToString::to_string))
+    heading.or_else(|| scenario.instructions().find(is_ours).map(ToString::to_string))
 }
 
 fn required_change(action: &UserAction) -> Option<Option<ClusterChange>> {
@@ -144,7 +140,7 @@ pub fn reduce_to_supported(
 }
 
 fn has_downgrade(scenario: &Scenario) -> bool {
-    let versions = instructions(scenario).filter_map(|instruction| match instruction {
+    let versions = scenario.instructions().filter_map(|instruction| match instruction {
         Instruction::Do(Action::User(action)) => action.version(),
         _ => None,
     });
