@@ -75,7 +75,7 @@ fn here_document_delimiter(command: &str) -> Option<String> {
 
 /// Quotes `text` as one word for the shell.
 pub fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
+    scenarios::report::reproduce::join(&[text.to_owned()])
 }
 
 /// Checks whether `pattern` occurs in a line of `output`. `...` matches anything, and runs of spaces are equal.

@@ -11,7 +11,7 @@ use simulator_net::Stream;
 use tokio::{
     io::BufReader,
     sync::{Notify, watch},
-    time::{Instant, error::Elapsed, sleep, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::{
@@ -203,7 +203,7 @@ pub(crate) async fn request_url(
     request: &PeerRequest,
     dial: Duration,
 ) -> io::Result<PeerReply> {
-    let mut stream = timeout(dial, process.connect_to_peer(url)).await.map_err(timed_out)??;
+    let mut stream = timeout(dial, process.connect_to_peer(url)).await??;
     write_message(&mut stream, request).await?;
     read_message(&mut stream).await
 }
@@ -215,15 +215,11 @@ pub(super) async fn open_stream(
     request: &PeerRequest,
     limit: Duration,
 ) -> io::Result<(Stream, PeerReply)> {
-    let mut stream = timeout(limit, process.connect_to_peer(url)).await.map_err(timed_out)??;
+    let mut stream = timeout(limit, process.connect_to_peer(url)).await??;
     let exchange = async {
         write_message(&mut stream, request).await?;
         read_message(&mut stream).await
     };
-    let reply = timeout(TCP_KEEPALIVE_TIMEOUT, exchange).await.map_err(timed_out)??;
+    let reply = timeout(TCP_KEEPALIVE_TIMEOUT, exchange).await??;
     Ok((stream, reply))
-}
-
-pub(super) fn timed_out(_: Elapsed) -> io::Error {
-    io::ErrorKind::TimedOut.into()
 }

@@ -16,7 +16,6 @@ use tokio::{
 
 use super::{
     OutgoingMessage,
-    dial::timed_out,
     protocol::{
         PeerReply, PeerRequest, PeerResponse, RequestKind, append_frame, read_frame, read_message,
         write_message,
@@ -64,8 +63,7 @@ enum ConnectionMode {
 
 async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> io::Result<()> {
     let mut stream = if tls { accept_tls(server, stream).await? } else { stream };
-    let received = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await;
-    let request = received.map_err(timed_out)??;
+    let request = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await??;
     let (response, mode) = handle_request(server, &request).await;
     let mut reply = PeerReply::new(response);
     server.with_member(|member| {

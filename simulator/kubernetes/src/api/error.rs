@@ -19,7 +19,7 @@ pub struct ApiError {
     pub(super) warnings: Vec<String>,
 }
 
-pub(crate) type ApiResult<T> = Result<T, ApiError>;
+pub(crate) type ApiResult<T = ()> = Result<T, ApiError>;
 
 /// A validation error for one field, like Kubernetes' `StatusCause`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,7 +30,7 @@ pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
     outage::Outage,
 };
-use error::ApiResult;
+pub(crate) use error::ApiResult;
 pub use error::{ApiError, StatusCause};
 pub(crate) use kinds::decode_base64;
 pub use resource::Resource;

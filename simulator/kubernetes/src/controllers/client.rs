@@ -12,9 +12,8 @@ use super::{
     events::EventRecorder,
     object::{Key, Meta, controller_reference},
 };
+pub(crate) use crate::api::ApiResult;
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
-
-pub(crate) type ApiResult<T = ()> = Result<T, ApiError>;
 
 /// A trace entry that records an action of a control plane component.
 #[derive(Clone, Debug, PartialEq, Eq)]
