@@ -59,6 +59,8 @@ pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> Clust
 fn parse_resource(object: &DynamicObject) -> ObservedCluster {
     let (metadata, status) = (&object.metadata, &object.data["status"]);
     let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
+    let conditions = parse_conditions(status);
+    let progressing = conditions.iter().find(|it| it.kind == "Progressing");
     ObservedCluster {
         uid: metadata.uid.clone().unwrap_or_default(),
         created: metadata.creation_timestamp.as_ref().map(|at| at.0),
@@ -72,8 +74,8 @@ fn parse_resource(object: &DynamicObject) -> ObservedCluster {
         observed_generation: status["observedGeneration"].as_i64(),
         ready: number(&status["readyReplicas"]),
         phase: text(&status["phase"]),
-        message: progressing_message(status),
-        conditions: parse_conditions(status),
+        message: progressing.map(|it| it.message.clone()).unwrap_or_default(),
+        conditions,
         drilled: optional_string(&status["backup"]["drill"]["ended"])
             .filter(|_| status["backup"]["drill"]["passed"] == true),
         deleting: metadata.deletion_timestamp.is_some(),
@@ -103,11 +105,6 @@ fn parse_conditions(status: &Value) -> Vec<Condition> {
         message: text(&condition["message"]),
     };
     conditions.map(parse).collect()
-}
-
-fn progressing_message(status: &Value) -> String {
-    let progressing = parse_conditions(status).into_iter().find(|it| it.kind == "Progressing");
-    progressing.unwrap_or_default().message
 }
 
 fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {

@@ -49,7 +49,7 @@ use tracing::{debug, info, warn};
 
 use crate::{
     api::EtcdCluster,
-    backend::Backend,
+    backend::{Backend, BoxFuture},
     cluster::identity::DEFAULT_DOMAIN,
     k8s::lease_guard::LeaseGuard,
     memory::ReconcileMemory,
@@ -180,11 +180,7 @@ pub async fn run(
 
 /// Erases the future's type, so that the controller is compiled here once, and not again in each calling crate.
 #[inline(never)]
-fn run_boxed(
-    backend: Backend,
-    options: Options,
-    shutdown: Shutdown,
-) -> crate::backend::BoxFuture<'static, ()> {
+fn run_boxed(backend: Backend, options: Options, shutdown: Shutdown) -> BoxFuture<'static, ()> {
     Box::pin(run_until(backend, options, shutdown))
 }
 

@@ -61,7 +61,7 @@ impl ReconcileRound<'_> {
         }
         let outcome = done.as_ref().unwrap_or(&Outcome::Nothing);
         let electing = self.may_be_electing_leader(observed, observation.began);
-        let state = state_after_tasks(observed, results);
+        let state = state_after_tasks(observation.observed, results);
         let is_reported = self.report_status(&plan, &state, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
         if !is_reported {
@@ -70,7 +70,7 @@ impl ReconcileRound<'_> {
         if !may_act {
             return Ok(NextRound::In(AUTH_RETRY_DELAY));
         }
-        Ok(self.schedule_next_round(&plan, done, observed, electing))
+        Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
 
     /// Audits the plan, then runs its tasks. The audit shares no code with the planner, so a plan that fails it is unsafe.

@@ -3,8 +3,6 @@
 //! Invariants: no task runs if the EtcdCluster has changed since it was observed. A failed task blocks nothing else;
 //! failures to create a backup or the log archiver are reported in the status.
 
-use std::borrow::Cow;
-
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ObjectMeta, Patch, PatchParams};
@@ -55,15 +53,11 @@ impl TaskResult {
 }
 
 /// Returns `observed` with the tasks' `results` recorded in it. The status is computed from the returned state.
-pub(crate) fn state_after_tasks(
-    observed: &Observed,
-    results: Vec<TaskResult>,
-) -> Cow<'_, Observed> {
-    let mut state = Cow::Borrowed(observed);
+pub(crate) fn state_after_tasks(mut observed: Observed, results: Vec<TaskResult>) -> Observed {
     for result in results {
-        result.record_in(state.to_mut());
+        result.record_in(&mut observed);
     }
-    state
+    observed
 }
 
 impl Executor<'_> {
