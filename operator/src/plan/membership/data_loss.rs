@@ -92,8 +92,7 @@ pub(in crate::plan) fn detect_data_loss(
     }
     let known = before.and_then(|member| member.volume.as_ref());
     // The record can be wrong: it may come from a stale PVC cache.
-    let has_data =
-        claim.zip(observed.pods.get(&ordinal)).is_some_and(|(it, pod)| started_from_pvc(pod, it));
+    let has_data = started_from_pvc(observed, ordinal);
     if !has_data && known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
         return Some(DataLoss::VolumeReplaced);
     }
@@ -125,8 +124,11 @@ fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
-/// Whether etcd in `pod` has started from the data on `claim`. On an empty volume, a restarted member would exit.
-pub(in crate::plan) fn started_from_pvc(pod: &PodView, claim: &ClaimView) -> bool {
+/// Whether the member's etcd has started from the data on its current PVC. On an empty volume, it would have exited.
+pub(in crate::plan) fn started_from_pvc(observed: &Observed, ordinal: u32) -> bool {
+    let Some((pod, claim)) = observed.pods.get(&ordinal).zip(observed.claims.get(&ordinal)) else {
+        return false;
+    };
     // A pending pod can be older than its PVC.
     let since = pod.started.max(pod.created);
     let is_mounted = claim.created.zip(since).is_some_and(|(claim, since)| claim <= since);

@@ -48,10 +48,8 @@ pub(super) fn is_claim_deleted(
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_active);
     let serves = runs && observed.report_by_ordinal(ordinal).is_some();
-    let is_in_use =
-        |claim| observed.pods.get(&ordinal).is_some_and(|pod| started_from_pvc(pod, claim));
     match (observed.claims.get(&ordinal), known) {
-        (Some(claim), _) if claim.terminating && is_in_use(claim) => true,
+        (Some(claim), _) if claim.terminating && started_from_pvc(observed, ordinal) => true,
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
         (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
         _ => serves,

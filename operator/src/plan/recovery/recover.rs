@@ -238,13 +238,11 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
         let step = format!("restart {member} without force-new-cluster");
         return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
-    let pod = cluster.observed.pods.get(&ordinal);
-    let named = pod.filter(|pod| !pod.terminating).filter(|pod| {
-        let started = pod.started;
-        started.is_some_and(|started| now.duration_since(started) >= NAME_PUBLISH_DELAY)
-    });
-    let why = RestartReason::RecoveryOver;
-    match named.and_then(|_| restart_pod_action(cluster.observed, ordinal, why)) {
+    let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
+    let started = pod.and_then(|pod| pod.started);
+    let is_named = started.is_some_and(|it| now.duration_since(it) >= NAME_PUBLISH_DELAY);
+    let restart = restart_pod_action(cluster.observed, ordinal, RestartReason::RecoveryOver);
+    match restart.filter(|_| is_named) {
         Some(action) => RuleOutcome::Act(action),
         None => {
             RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
@@ -278,7 +276,7 @@ pub(in crate::plan) fn retain_other_volumes(
         let name = desired.identity.member(ordinal);
         let mut members = observed.status.members.iter();
         members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
-            || observed.pods.get(&ordinal).is_some_and(|pod| started_from_pvc(pod, claim))
+            || started_from_pvc(observed, ordinal)
     };
     let claims = observed.claims.iter().filter(|(it, _)| **it != survivor);
     // An unbound PVC holds no data.
