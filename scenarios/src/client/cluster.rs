@@ -70,12 +70,17 @@ pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }
 
-/// Raises the backend quota in `spec` from the scenario default of 1 GiB to etcd's default of 2 GiB, if `writes_much`
-/// is true or if the cluster joins an external cluster, which uses etcd's default.
-pub(super) fn raise_quota(spec: &mut Value, writes_much: bool) {
-    let is_needed = writes_much || spec.pointer("/bootstrap/join").is_some();
+/// Raises the quota of a joining cluster, because the external cluster uses etcd's default.
+pub(super) fn raise_quota_for_join(spec: &mut Value) {
+    if spec.pointer("/bootstrap/join").is_some() {
+        raise_quota(spec);
+    }
+}
+
+/// Raises the backend quota in `spec` from the scenario default of 1 GiB to etcd's default of 2 GiB.
+pub(super) fn raise_quota(spec: &mut Value) {
     let quota = spec.pointer_mut("/options/quotaBackendBytes");
-    if let Some(quota) = quota.filter(|it| is_needed && **it == DEFAULT_QUOTA_BYTES) {
+    if let Some(quota) = quota.filter(|it| **it == DEFAULT_QUOTA_BYTES) {
         *quota = json!(ETCD_DEFAULT_QUOTA_BYTES);
     }
 }

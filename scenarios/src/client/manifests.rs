@@ -51,7 +51,7 @@ impl User {
     ) -> WorldResult {
         let mut manifest = json!(self.cluster_manifest(cluster)?);
         json_patch::merge(&mut manifest["spec"], patch.value());
-        super::cluster::raise_quota(&mut manifest["spec"], false);
+        super::cluster::raise_quota_for_join(&mut manifest["spec"]);
         self.server_side_apply(&cluster.name, &Yaml::from(manifest)).await
     }
 

@@ -25,7 +25,7 @@ impl User {
         let mut resource = self.cluster_manifest(cluster)?;
         if let Some(bootstrap) = bootstrap {
             resource.data["spec"]["bootstrap"] = bootstrap;
-            super::cluster::raise_quota(&mut resource.data["spec"], false);
+            super::cluster::raise_quota_for_join(&mut resource.data["spec"]);
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
         created.context("create the EtcdCluster")?;
@@ -96,7 +96,9 @@ impl User {
             "metadata": {"name": cluster.name, "namespace": self.namespace},
             "spec": cluster.spec(),
         });
-        super::cluster::raise_quota(&mut resource["spec"], *self.writes_much.lock());
+        if *self.writes_much.lock() {
+            super::cluster::raise_quota(&mut resource["spec"]);
+        }
         if let Some(image) = &self.image {
             resource["spec"]["image"] = json!(image);
         }
@@ -107,7 +109,7 @@ impl User {
     }
 }
 
-/// Applies `manifest` like `kubectl apply --force`: if the update is invalid, deletes the object and creates it anew.
+/// Applies `manifest` like `kubectl apply --force`: if the update is invalid, deletes and recreates the object.
 /// If the creation is invalid too, restores the previous object, as kubectl does (`deleteAndCreate` in `patcher.go`).
 pub(super) async fn force_apply(
     clusters: &Api<DynamicObject>,
