@@ -38,7 +38,7 @@ impl FromStr for Yaml {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
         let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(explain)?;
-        if let Some(key) = find_key_missing_space(&value) {
+        if let Some(key) = find_key_without_space(&value) {
             return Err(InvalidYaml(format!("put a space after the colon in `{key}`")));
         }
         if !text.starts_with('{') || !value.is_object() {
@@ -50,12 +50,12 @@ impl FromStr for Yaml {
 
 /// Finds a key that lacks the space after its colon. YAML reads `{size:5}` as the key `size:5` with a null value, which
 /// a merge patch would silently ignore.
-fn find_key_missing_space(value: &Value) -> Option<&str> {
+fn find_key_without_space(value: &Value) -> Option<&str> {
     match value {
-        Value::Array(items) => items.iter().find_map(find_key_missing_space),
+        Value::Array(items) => items.iter().find_map(find_key_without_space),
         Value::Object(fields) => fields.iter().find_map(|(key, value)| match value {
             Value::Null => key.contains(':').then_some(key.as_str()),
-            nested => find_key_missing_space(nested),
+            nested => find_key_without_space(nested),
         }),
         _ => None,
     }
@@ -91,11 +91,11 @@ fn format_flow_style(value: &Value) -> String {
 
 /// Formats a string as a YAML scalar, quoting it unless every YAML version reads it as a string.
 fn format_scalar(text: &str) -> String {
-    const KEYWORDS: [&str; 11] =
+    const YAML_KEYWORDS: [&str; 11] =
         ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "inf", "nan"];
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())
         && text.chars().all(|it| it.is_ascii_alphanumeric() || "-./".contains(it))
-        && !KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(text));
+        && !YAML_KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(text));
     if is_plain { text.to_owned() } else { Value::from(text).to_string() }
 }
 

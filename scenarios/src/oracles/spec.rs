@@ -15,7 +15,7 @@ const UPGRADE_WAITS_FOR_WINDOW: &str = "an upgrade waits for the maintenance win
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
 /// The time that the operator has to reconcile a spec edit. Until then, a rejection may refer to the previous spec.
-const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
+const STALE_REJECTION_PERIOD: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
 const STATE_REJECTION_REASONS: [&str; 6] = [
@@ -54,7 +54,7 @@ pub(crate) struct SpecOracle {
 }
 
 impl SpecOracle {
-    pub(crate) fn note_pruned_fields(&mut self) {
+    pub(crate) fn record_crd_pruning(&mut self) {
         self.was_pruned = true;
     }
 
@@ -95,7 +95,7 @@ impl SpecOracle {
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
-        since.take_if(|since| now >= *since + RECONCILE_TIMEOUT)?;
+        since.take_if(|since| now >= *since + STALE_REJECTION_PERIOD)?;
         (TABLE.validity(&cluster["spec"]) == Validity::Valid)
             .then(|| format!("the operator rejects a valid spec: {message}"))
     }
@@ -173,7 +173,7 @@ mod tests {
             let (mut oracle, mut observed) =
                 (SpecOracle::default(), observation("3.6.17", "3.6.17", false));
             assert_eq!(oracle.check(&observed, &cluster, false), None);
-            observed.at += RECONCILE_TIMEOUT;
+            observed.at += STALE_REJECTION_PERIOD;
             oracle.check(&observed, &cluster, false).map(|it| it.invariant)
         };
         assert_eq!(

@@ -19,7 +19,7 @@ const LOG_EXCERPT_LIMITS: (usize, usize) = (3, 500);
 #[derive(Default)]
 pub(super) struct AdapterFindings {
     /// Whether the operator kept making API calls when it should have been idle.
-    pub(super) is_restless: bool,
+    pub(super) is_not_idle: bool,
     unread: bool,
     /// Tracks how long the status overstated the number of ready members.
     pub(super) ready: ReadyCountIsAccurate,
@@ -89,7 +89,7 @@ impl ScenarioRun<'_> {
             ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
         });
         let restless =
-            self.findings.is_restless.then_some("keeps making API calls while the cluster is idle");
+            self.findings.is_not_idle.then_some("keeps making API calls while the cluster is idle");
         let unscored: BTreeSet<_> = acts.chain(restless).collect();
         let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
         Some(AdapterNotes {

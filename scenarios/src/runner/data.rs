@@ -18,7 +18,7 @@ impl ScenarioRun<'_> {
         match expectation {
             Expectation::BackedUp { within } => {
                 let lacks = async |user: &User| user.check_backup_complete().await;
-                self.wait_until_complete(expectation, *within, lacks).await
+                self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupNames { text, within } => {
                 let lacks = async |user: &User| {
@@ -26,28 +26,28 @@ impl ScenarioRun<'_> {
                     let state = state.unwrap_or_else(|| "it is complete".to_owned());
                     Ok((!state.contains(text)).then_some(state))
                 };
-                self.wait_until_complete(expectation, *within, lacks).await
+                self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::Restored { within } => {
                 let lacks = async |user: &User| user.check_restore_complete().await;
-                self.wait_until_complete(expectation, *within, lacks).await?;
+                self.poll_until_met(expectation, *within, lacks).await?;
                 let differs = self.with_retries(async |user, _| user.check_target_restored().await);
-                require_no_problem(expectation, differs.await?)?;
+                fail_on_mismatch(expectation, differs.await?)?;
                 self.start_new_history();
                 Ok(())
             }
             Expectation::MomentStored { within } => {
                 let cluster = self.scenario.cluster.clone();
                 let lacks = async |user: &User| user.check_target_archived(&cluster.name).await;
-                self.wait_until_complete(expectation, *within, lacks).await
+                self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {
                 let missing = self.with_retries(async |user, _| user.check_backup_readable().await);
-                require_no_problem(expectation, missing.await?)
+                fail_on_mismatch(expectation, missing.await?)
             }
             Expectation::MomentReadable => {
                 let missing = self.with_retries(async |user, _| user.check_target_readable().await);
-                require_no_problem(expectation, missing.await?)
+                fail_on_mismatch(expectation, missing.await?)
             }
             Expectation::SameData => self.check_members_consistent(expectation).await,
             // `dispatch_expectation` handles all other expectations.
@@ -62,13 +62,13 @@ impl ScenarioRun<'_> {
             Ok(compared.map(|found| difference.set(found)).err())
         };
         let within = Span::from_millis(HASH_COMPARE_TIMEOUT_MS).unwrap_or(Span::SECOND);
-        self.wait_until_complete(expectation, within, lacks).await?;
-        require_no_problem(expectation, difference.take())
+        self.poll_until_met(expectation, within, lacks).await?;
+        fail_on_mismatch(expectation, difference.take())
     }
 }
 
 /// Fails with a safety verdict if `wrong` is `Some`. Its text says why `expectation` does not hold.
-pub(super) fn require_no_problem(expectation: &Expectation, wrong: Option<String>) -> StepResult {
+pub(super) fn fail_on_mismatch(expectation: &Expectation, wrong: Option<String>) -> StepResult {
     wrong.map_or(Ok(()), |what| {
         let reason = format!("`{expectation}` does not hold: {what}");
         Err(RunFailure::new(Verdict::Safety, reason))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chaos::{Observation, traffic::REQUEST_TIMEOUT, world::WorldOperationError};
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::require_no_problem};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_on_mismatch};
 use crate::{
     client::User,
     report::{Verdict, run::RunEvent},
@@ -69,7 +69,7 @@ impl ScenarioRun<'_> {
             }
             Expectation::Tenant { admitted, within } => {
                 let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
-                self.wait_until_complete(expectation, *within, lacks).await
+                self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
@@ -133,7 +133,7 @@ impl ScenarioRun<'_> {
             let unobserved = Err("the cluster has not been observed yet".to_owned());
             let seen = self.last.as_ref().map_or(unobserved, &mut come_true);
             let Err(missing) = seen else { return Ok(()) };
-            self.wait_or_time_out(expectation, deadline, missing).await?;
+            self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
     }
 
@@ -148,11 +148,11 @@ impl ScenarioRun<'_> {
             let second = user.observe_second_cluster(cluster).await?;
             Ok(second.check_converged(count).err())
         };
-        self.wait_until_complete(expectation, within, lacks).await
+        self.poll_until_met(expectation, within, lacks).await
     }
 
     /// Polls `lacks`, which describes what is still missing, until it returns `None`. Fails after `within`.
-    pub(super) async fn wait_until_complete(
+    pub(super) async fn poll_until_met(
         &mut self,
         expectation: &Expectation,
         within: Span,
@@ -163,12 +163,12 @@ impl ScenarioRun<'_> {
             self.observe().await?;
             let missing = self.with_retries(async |user, _| lacks(user).await);
             let Some(missing) = missing.await? else { return Ok(()) };
-            self.wait_or_time_out(expectation, deadline, missing).await?;
+            self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
     }
 
     /// Waits for one poll interval, or fails with `missing` if the deadline has passed.
-    async fn wait_or_time_out(
+    async fn wait_for_next_poll(
         &mut self,
         expectation: &Expectation,
         deadline: Duration,
@@ -176,7 +176,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
-            return Err(not_met_in_time(expectation, &missing));
+            return Err(unmet_expectation(expectation, &missing));
         }
         (self.emit)(RunEvent::Waiting { at, missing });
         self.advance_time(deadline - at).await
@@ -201,7 +201,7 @@ impl ScenarioRun<'_> {
             excused |= observed.check_members_agree(count).is_err();
             if !excused {
                 let settled = observed.check_converged(count);
-                settled.map_err(|missing| stopped_holding(expectation, &missing))?;
+                settled.map_err(|missing| broken_expectation(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
@@ -234,11 +234,11 @@ impl ScenarioRun<'_> {
             let Some(observed) = &self.last else { continue };
             observed
                 .check_converged(count)
-                .map_err(|missing| stopped_holding(expectation, &missing))?;
+                .map_err(|missing| broken_expectation(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
             if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";
-                return Err(stopped_holding(expectation, what));
+                return Err(broken_expectation(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
@@ -254,10 +254,10 @@ impl ScenarioRun<'_> {
                 let made = now.since(&before).kubernetes;
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
-                    self.findings.is_restless |= rest.is_err();
+                    self.findings.is_not_idle |= rest.is_err();
                     return Ok(());
                 }
-                return rest.map_err(|what| stopped_holding(expectation, &what));
+                return rest.map_err(|what| broken_expectation(expectation, &what));
             }
             let missing = "nothing; checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
@@ -280,19 +280,19 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(stopped_holding(expectation, "no volume is left"));
+                return Err(broken_expectation(expectation, "no volume is left"));
             }
             if too_much.is_empty() {
                 return Ok(());
             }
             let missing = format!("objects remain: {}", too_much.join(", "));
-            self.wait_or_time_out(expectation, deadline, missing).await?;
+            self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
     }
 
     async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
         let touched = self.with_retries(async |user, _| user.check_user_objects().await);
-        require_no_problem(expectation, touched.await?.into_iter().next())
+        fail_on_mismatch(expectation, touched.await?.into_iter().next())
     }
 
     fn check_no_write_stall(&self, expectation: &Expectation, longest: Span) -> StepResult {
@@ -302,14 +302,14 @@ impl ScenarioRun<'_> {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(stopped_holding(expectation, &what))
+        Err(broken_expectation(expectation, &what))
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
         let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.per;
         while self.current_history().acknowledged().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
-            self.wait_or_time_out(expectation, deadline, missing.to_owned()).await?;
+            self.wait_for_next_poll(expectation, deadline, missing.to_owned()).await?;
         }
         let history = self.current_history();
         let result = self.user.read_back(&history).await?;
@@ -370,12 +370,12 @@ fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
-pub(super) fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
+pub(super) fn unmet_expectation(expectation: &Expectation, missing: &str) -> RunFailure {
     let reason = format!("`{expectation}` did not come true: {missing}");
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
-fn stopped_holding(expectation: &Expectation, what: &str) -> RunFailure {
+fn broken_expectation(expectation: &Expectation, what: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
 }
 

@@ -88,7 +88,7 @@ impl ScenarioRun<'_> {
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_links(observed) {
-            self.log_as(
+            self.log_entry(
                 TimelineKind::Fault,
                 format!("fault: `{fault}` continues on the new pod ({now})"),
             );
@@ -158,9 +158,9 @@ impl ScenarioRun<'_> {
         is_required: bool,
     ) -> StepResult {
         let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
-        self.log_as(TimelineKind::Fault, format!("fault: {fault}{suffix}"));
+        self.log_entry(TimelineKind::Fault, format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
-        self.faults.count_firing(&fault);
+        self.faults.record_firing(&fault);
         if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
             return Ok(());
         }
@@ -174,11 +174,11 @@ impl ScenarioRun<'_> {
             Err(failed @ Kubernetes { .. })
                 if !is_required && !self.user.world.patience().is_zero() =>
             {
-                self.log_as(TimelineKind::Fault, format!("fault not injected: {failed}"));
+                self.log_entry(TimelineKind::Fault, format!("fault not injected: {failed}"));
                 return Ok(());
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
-                self.log_as(TimelineKind::Fault, format!("fault: skipped, {failed}"));
+                self.log_entry(TimelineKind::Fault, format!("fault: skipped, {failed}"));
                 self.record_missed_fault(&fault);
                 return Ok(());
             }
@@ -257,7 +257,7 @@ impl ScenarioRun<'_> {
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target; existing pods: {there}");
-        self.log_as(TimelineKind::Fault, format!("fault: {reason}"));
+        self.log_entry(TimelineKind::Fault, format!("fault: {reason}"));
         if is_required && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
@@ -275,7 +275,7 @@ impl ScenarioRun<'_> {
             }
             healed => {
                 healed?;
-                self.log_as(TimelineKind::Fault, format!("fault ended: {fault}"));
+                self.log_entry(TimelineKind::Fault, format!("fault ended: {fault}"));
                 self.faults.record_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
                 self.emit_marker(MarkerKind::FaultEnds, fault.to_string(), pod);

@@ -36,7 +36,7 @@ impl CompletedHistories {
     }
 
     /// Fails if a check of any history reached no decision.
-    pub(super) fn require_decided(&self) -> StepResult {
+    pub(super) fn fail_if_undecided(&self) -> StepResult {
         let Some(check) = &self.undecided else { return Ok(()) };
         Err(RunFailure::new(Verdict::Undecided, check.to_string()))
     }
@@ -70,7 +70,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks the history of clients that have stopped, and records the result.
-    pub(super) fn end_history(&mut self, history: &History) {
+    pub(super) fn finish_history(&mut self, history: &History) {
         let CheckResults { violations, undecided } = self.verify_history(history);
         self.history_violations.extend(violations);
         let ended = &mut self.ended_histories;

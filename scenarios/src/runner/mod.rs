@@ -271,7 +271,7 @@ impl ScenarioRun<'_> {
                 self.heal_all_faults().await
             }
             Action::Wait(span) => {
-                self.log_as(TimelineKind::User, format!("user: {action}"));
+                self.log_entry(TimelineKind::User, format!("user: {action}"));
                 let end = self.user.elapsed() + span.duration();
                 while self.user.elapsed() < end {
                     self.advance_time(end - self.user.elapsed()).await?;
@@ -286,7 +286,7 @@ impl ScenarioRun<'_> {
 
     /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
-        self.log_as(TimelineKind::User, format!("user: {action}"));
+        self.log_entry(TimelineKind::User, format!("user: {action}"));
         self.emit_marker(MarkerKind::User, action.to_string(), None);
         if self.scenario.unscripted {
             return self.try_user_action(action).await;
@@ -447,10 +447,10 @@ impl ScenarioRun<'_> {
     }
 
     fn log_timeline(&mut self, what: String) {
-        self.log_as(TimelineKind::Other, what);
+        self.log_entry(TimelineKind::Other, what);
     }
 
-    fn log_as(&mut self, kind: TimelineKind, what: String) {
+    fn log_entry(&mut self, kind: TimelineKind, what: String) {
         self.log_timeline_at(self.user.elapsed(), kind, what);
     }
 
@@ -465,7 +465,7 @@ impl ScenarioRun<'_> {
         let Some(mut traffic) = self.traffic.take() else { return };
         traffic.stop().await;
         let history = traffic.history();
-        self.end_history(&history);
+        self.finish_history(&history);
         self.highest_revision = history.highest_revision();
         self.summary = self.summary.merge(history.summary(self.user.elapsed()));
     }
@@ -513,7 +513,7 @@ impl ScenarioRun<'_> {
         let has_failed = !violations.is_empty() || ended.is_err();
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
         let remarks = self.adapter_notes(&ended).await;
-        let ended = ended.and_then(|()| self.ended_histories.require_decided());
+        let ended = ended.and_then(|()| self.ended_histories.fail_if_undecided());
         let unmet = ended.as_ref().err().and_then(|stopped| stopped.unmet.clone());
         let (verdict, reason) = match (violations.first(), ended) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),

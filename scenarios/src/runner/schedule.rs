@@ -72,7 +72,7 @@ impl FaultSchedule {
         }
     }
 
-    pub fn count_firing(&mut self, fault: &Fault) {
+    pub fn record_firing(&mut self, fault: &Fault) {
         *self.fired.entry(fault.kind()).or_default() += 1;
     }
 
@@ -176,7 +176,7 @@ impl FaultSchedule {
 
     /// Returns the scenario lines of the faults that have been active for less than `least`.
     #[must_use]
-    pub fn active_for_less_than(&self, least: Duration, now: Duration) -> Vec<String> {
+    pub fn faults_younger_than(&self, least: Duration, now: Duration) -> Vec<String> {
         // Exclude faults that wait for an API call, which have no duration.
         let young = self.lasting.iter().filter(|it| it.fault.trigger_call().is_none());
         let young = young.filter(|it| now.saturating_sub(it.began) < least);
@@ -268,9 +268,9 @@ mod tests {
         schedule.record_start(pause_fault(10), victim("a"), seconds(0));
         assert!(schedule.extend_if_active(&pause_fault(10), victim("a").as_ref(), seconds(5)));
         assert!(!schedule.extend_if_active(&pause_fault(10), victim("b").as_ref(), seconds(5)));
-        let young = schedule.active_for_less_than(seconds(3), seconds(2));
+        let young = schedule.faults_younger_than(seconds(3), seconds(2));
         assert_eq!(young, [pause_fault(10).to_string()]);
-        assert!(schedule.active_for_less_than(seconds(3), seconds(3)).is_empty());
+        assert!(schedule.faults_younger_than(seconds(3), seconds(3)).is_empty());
         assert!(schedule.take_expired(seconds(14)).is_empty());
         assert_eq!(schedule.take_expired(seconds(15)).len(), 1);
         assert!(schedule.is_healed());

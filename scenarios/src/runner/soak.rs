@@ -18,7 +18,7 @@ use crate::{
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The world leaves idle mode at least this long before the next episode.
-const WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
+const IDLE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 
 /// Maximum idle time that one client history covers.
 const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
@@ -69,7 +69,7 @@ impl ScenarioRun<'_> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
-            let rests = left > WAKE_UP_PERIOD + IDLE_OBSERVE_INTERVAL
+            let rests = left > IDLE_EXIT_MARGIN + IDLE_OBSERVE_INTERVAL
                 && self.faults.next_event_time().is_none();
             self.user.set_fault_free(rests);
             self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;
@@ -84,7 +84,7 @@ impl ScenarioRun<'_> {
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
         }
-        self.ended_histories.require_decided()?;
+        self.ended_histories.fail_if_undecided()?;
         if let Err(why) = self.user.delete_history_keys(self.histories).await {
             self.log_timeline(format!("failed to delete the previous history's keys: {why}"));
         }

@@ -11,10 +11,10 @@ use chaos::{
 use super::status_summary;
 use crate::report::TimelineKind::{self, Operator, Other, Status};
 
-type Line = (TimelineKind, String);
+type LogLine = (TimelineKind, String);
 
 /// Returns one message for each change from `before` to `now`.
-pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<Line> {
+pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<LogLine> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
     let mut lines = Vec::new();
@@ -29,7 +29,7 @@ pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) 
 fn describe_resource_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    lines: &mut Vec<Line>,
+    lines: &mut Vec<LogLine>,
 ) {
     match (before, now) {
         (Some(_), None) => lines.push((Other, "the EtcdCluster is gone".to_owned())),
@@ -52,7 +52,7 @@ fn describe_resource_changes(
     }
 }
 
-fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Vec<Line>) {
+fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Vec<LogLine>) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
         lines.push((Other, format!("pod {} is gone", pod.name)));
     }
@@ -74,7 +74,7 @@ fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Vec<Line>) {
+fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Vec<LogLine>) {
     for call in &now.destructive_calls {
         let CallEffect::RemovesMember(id) = call.act else { continue };
         let name = members_by_id(before)
@@ -84,7 +84,7 @@ fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut
     }
 }
 
-fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Vec<Line>) {
+fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Vec<LogLine>) {
     let applied =
         |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
@@ -129,7 +129,7 @@ fn display_name(member: &ListedMember, observed: &Observation) -> String {
     }
 }
 
-fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Vec<Line>) {
+fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Vec<LogLine>) {
     let of = |observed: &Observation| {
         let newest = observed.members().max_by_key(|member| member.applied)?;
         Some(newest.leader)

@@ -42,7 +42,7 @@ impl ScenarioRun<'_> {
 
     /// Records the faults that `heal everything` cancels or ends before they can take effect.
     pub(super) fn record_cancelled_faults(&mut self) {
-        let young = self.faults.active_for_less_than(OBSERVE_INTERVAL, self.user.elapsed());
+        let young = self.faults.faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
         self.unchecked_faults.retain(|fault| !young.contains(fault));
         self.record_untested(self.faults.pending_faults(), UntestedReason::CalledOff);
         self.record_untested(young, UntestedReason::LastedNoTime);

@@ -23,11 +23,11 @@ const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 
 struct ReplicatedOperator {
-    deployment: Arc<Deployment>,
+    deployment: Arc<OperatorDeployment>,
     _tasks: JoinSet<()>,
 }
 
-struct Deployment {
+struct OperatorDeployment {
     world: World,
     operators: [Operator; 2],
     state: Mutex<DeploymentState>,
@@ -51,7 +51,7 @@ pub(super) fn start(
     let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);
-    let deployment = Arc::new(Deployment { world, operators, state: Mutex::default() });
+    let deployment = Arc::new(OperatorDeployment { world, operators, state: Mutex::default() });
     for replica in 0..deployment.operators.len() {
         let deployment = Arc::clone(&deployment);
         tasks.spawn(async move {
@@ -78,7 +78,7 @@ fn replica_options(replica: usize, restarts: u32) -> Options {
     Options { leadership: Some(leadership), ..operator_options() }
 }
 
-impl Deployment {
+impl OperatorDeployment {
     fn restart_if_killed(&self, replica: usize) {
         let (operator, mut state) = (&self.operators[replica], self.state.lock());
         if operator.ended() == Some(OperatorExit::Killed) && !state.is_scaled_to_zero {

@@ -15,9 +15,9 @@ use crate::scenario::{
     aliases::{aliases, older_wording},
 };
 
-const DOWNGRADES: &str = "downgrades";
-const VOLUMES_DELETED: &str = "volumes deleted with it";
-const VOLUMES_RETAINED: &str = "volumes stay when it is deleted";
+const CANNOT_DOWNGRADE: &str = "downgrades";
+const CANNOT_DELETE_PVCS: &str = "volumes deleted with it";
+const CANNOT_RETAIN_PVCS: &str = "volumes stay when it is deleted";
 
 /// The maximum length, in milliseconds, of the wait that replaces a skipped status expectation. The wait gives the
 /// operator time to start working before the next step.
@@ -73,11 +73,11 @@ pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_change(action).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_template(action).is_none());
     heading.or_else(|| scenario.instructions().find(is_ours).map(ToString::to_string))
 }
 
-fn required_change(action: &UserAction) -> Option<Option<ClusterChange>> {
+fn required_template(action: &UserAction) -> Option<Option<ClusterChange>> {
     PORTABLE_ACTIONS.iter().find(|(words, _)| *words == action.row.words).map(|(_, change)| *change)
 }
 
@@ -91,14 +91,14 @@ pub fn reduce_to_supported(
 ) -> Result<SupportedScenario, UnsupportedSentence> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (is_unsupported(adapter, DOWNGRADES) && has_downgrade(scenario))
-        .then(|| DOWNGRADES.to_owned());
+    let back = (is_unsupported(adapter, CANNOT_DOWNGRADE) && has_downgrade(scenario))
+        .then(|| CANNOT_DOWNGRADE.to_owned());
     if let Some(sentence) = first_non_portable_sentence(scenario).or(size).or(back) {
         return Err(UnsupportedSentence(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
     let retains = scenario.cluster.volumes == VolumeRetention::Kept;
-    let volumes = if retains { VOLUMES_RETAINED } else { VOLUMES_DELETED };
+    let volumes = if retains { CANNOT_RETAIN_PVCS } else { CANNOT_DELETE_PVCS };
     let (mut was_deleted, mut essential) = (false, None);
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
@@ -150,7 +150,7 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     let lacks_template = |change: ClusterChange| !adapter.change.contains_key(&change);
     match action {
-        Action::User(action) if required_change(action).flatten().is_some_and(lacks_template) => {
+        Action::User(action) if required_template(action).flatten().is_some_and(lacks_template) => {
             false
         }
         Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
@@ -161,8 +161,8 @@ fn supports_action(adapter: &Adapter, action: &Action) -> bool {
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
         _ if is_unsupported(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !is_unsupported(adapter, VOLUMES_DELETED),
-        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, VOLUMES_RETAINED),
+        Expectation::NothingLeft { .. } => !is_unsupported(adapter, CANNOT_DELETE_PVCS),
+        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, CANNOT_RETAIN_PVCS),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -173,10 +173,10 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
 
 fn substitute_expectation(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
     let other = match *expectation {
-        Expectation::NothingLeft { within } if is_unsupported(adapter, VOLUMES_DELETED) => {
+        Expectation::NothingLeft { within } if is_unsupported(adapter, CANNOT_DELETE_PVCS) => {
             Expectation::OnlyVolumesLeft { within }
         }
-        Expectation::OnlyVolumesLeft { within } if is_unsupported(adapter, VOLUMES_RETAINED) => {
+        Expectation::OnlyVolumesLeft { within } if is_unsupported(adapter, CANNOT_RETAIN_PVCS) => {
             Expectation::NothingLeft { within }
         }
         _ => return substitute_wait(expectation),
@@ -212,13 +212,12 @@ pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
             .map(|row| row.words)
             .chain(faults::all_definitions().map(|row| row.words))
             .chain(aliases().map(|(_, alias)| alias));
-        sentences.chain([DOWNGRADES, VOLUMES_DELETED, VOLUMES_RETAINED, "expect <what>"]).any(
-            |sentence| {
-                let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
-                starts_with_words(sentence, words)
-                    || before_a_slot.is_some_and(|it| starts_with_words(words, it))
-            },
-        )
+        let others = [CANNOT_DOWNGRADE, CANNOT_DELETE_PVCS, CANNOT_RETAIN_PVCS, "expect <what>"];
+        sentences.chain(others).any(|sentence| {
+            let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
+            starts_with_words(sentence, words)
+                || before_a_slot.is_some_and(|it| starts_with_words(words, it))
+        })
     };
     adapter.cannot.iter().map(String::as_str).find(|it| it.trim().is_empty() || !is_known(it))
 }

@@ -25,7 +25,7 @@ pub use self::plans::{LoggedPlan, LoggedPlans, take_plans};
 pub(crate) const NO_ERROR_LOGGED_RULE: &str = "the operator reports no bug of its own";
 
 thread_local! {
-    static ERRORS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static CAPTURED_ERRORS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
 /// The maximum number of error messages that are captured per thread.
@@ -38,7 +38,7 @@ pub struct CaptureLayer;
 /// Returns the operator's error messages that were captured on this thread.
 #[must_use]
 pub fn captured_errors() -> Vec<String> {
-    ERRORS.with_borrow(Clone::clone)
+    CAPTURED_ERRORS.with_borrow(Clone::clone)
 }
 
 /// Returns the capture layer, filtered so that other log events are not even formatted.
@@ -79,7 +79,7 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
         }
         let mut text = EventFormatter(String::new());
         event.record(&mut text);
-        ERRORS.with_borrow_mut(|errors| {
+        CAPTURED_ERRORS.with_borrow_mut(|errors| {
             if errors.len() < MAX_CAPTURED_ERRORS {
                 errors.push(text.0);
             }

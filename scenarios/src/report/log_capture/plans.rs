@@ -8,12 +8,12 @@ use tracing::{
 };
 
 thread_local! {
-    static LOGGED: RefCell<PlanBuffer> =
+    static PLAN_BUFFER: RefCell<PlanBuffer> =
         const { RefCell::new(PlanBuffer { previous: None, pending: VecDeque::new() }) };
 }
 
 /// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
-const MAX_PENDING: usize = 4096;
+const MAX_BUFFERED_PLANS: usize = 4096;
 
 /// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](chaos::world::CallCounts).
 const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
@@ -91,7 +91,7 @@ impl LoggedPlan {
 /// Takes the plans that the operator has logged on this thread since the last call.
 #[must_use]
 pub fn take_plans() -> LoggedPlans {
-    LOGGED.with_borrow_mut(|logged| {
+    PLAN_BUFFER.with_borrow_mut(|logged| {
         let new: Vec<LoggedPlan> = logged.pending.drain(..).collect();
         let previous = match new.last() {
             Some(last) => logged.previous.replace(last.clone()),
@@ -109,8 +109,8 @@ pub(super) fn is_planned_event(metadata: &Metadata<'_>) -> bool {
 pub(super) fn record(event: &Event<'_>) {
     let mut planned = LoggedPlan::default();
     event.record(&mut planned);
-    LOGGED.with_borrow_mut(|logged| {
-        if logged.pending.len() == MAX_PENDING {
+    PLAN_BUFFER.with_borrow_mut(|logged| {
+        if logged.pending.len() == MAX_BUFFERED_PLANS {
             logged.pending.pop_front();
         }
         logged.pending.push_back(planned);

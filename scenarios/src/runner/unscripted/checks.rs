@@ -16,7 +16,7 @@ use crate::{
     inputs::{TABLE, Yaml},
     oracles::{advice, objects::FlattenedObjects, spec},
     report::{TimelineKind, Verdict},
-    runner::expect::not_met_in_time,
+    runner::expect::unmet_expectation,
     scenario::{Expectation, Oracle},
 };
 
@@ -56,7 +56,7 @@ impl ScenarioRun<'_> {
             Oracle::Recovers => self.check_recovers(expectation).await,
             Oracle::Converges => self.check_converges(expectation).await,
             Oracle::BackupSucceeds => self.check_backup_succeeds(expectation).await,
-            Oracle::EditHasEffect(patch) => self.check_edit(expectation, patch).await,
+            Oracle::EditHasEffect(patch) => self.check_edit_effect(expectation, patch).await,
             Oracle::SameAsNew => self.check_matches_new_cluster(expectation).await,
         }
     }
@@ -81,7 +81,7 @@ impl ScenarioRun<'_> {
                 }
                 DeadEnd(_) => {}
                 Waiting(missing) if now >= deadline => {
-                    return Err(not_met_in_time(expectation, &missing));
+                    return Err(unmet_expectation(expectation, &missing));
                 }
                 Waiting(_) => dead_end_since = None,
             }
@@ -117,7 +117,7 @@ impl ScenarioRun<'_> {
                 run.oracles.last_write_time() > Some(began) && run.user.serves_new_client().await;
             Ok(match (is_served, resource.condition("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) => describe_stuck_operator(resource),
+                (true, _) => stuck_poll_result(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
@@ -128,10 +128,14 @@ impl ScenarioRun<'_> {
     }
 
     fn classify_stall(&self, observed: &Observation, resource: &ObservedCluster) -> PollResult {
-        self.dead_end(observed, resource).unwrap_or_else(|| describe_stuck_operator(resource))
+        self.find_dead_end(observed, resource).unwrap_or_else(|| stuck_poll_result(resource))
     }
 
-    fn dead_end(&self, observed: &Observation, resource: &ObservedCluster) -> Option<PollResult> {
+    fn find_dead_end(
+        &self,
+        observed: &Observation,
+        resource: &ObservedCluster,
+    ) -> Option<PollResult> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
         let object = &oracles.object;
         let has_restore = resource.annotations.contains_key(RESTORE_ANNOTATION)
@@ -243,20 +247,20 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn object_settings(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
+    async fn flattened_objects(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
         self.with_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
-    async fn check_edit(&mut self, expectation: &Expectation, patch: &Yaml) -> StepResult {
+    async fn check_edit_effect(&mut self, expectation: &Expectation, patch: &Yaml) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.object_settings(&cluster).await?;
-        self.log_as(TimelineKind::User, format!("user: patch the spec with {patch}"));
+        let before = self.flattened_objects(&cluster).await?;
+        self.log_entry(TimelineKind::User, format!("user: patch the spec with {patch}"));
         self.record_resize();
         self.with_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
             .await?;
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.object_settings(&cluster).await? != before {
+            Ok(match is_rejected || run.flattened_objects(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
                     "editing {} changed no object, and the status reports no rejection",
@@ -287,7 +291,7 @@ impl ScenarioRun<'_> {
                 return Ok(Waiting("a new cluster with the same spec does not start".to_owned()));
             };
             let (edited, new) =
-                (run.object_settings(&edited).await?, run.object_settings(&new).await?);
+                (run.flattened_objects(&edited).await?, run.flattened_objects(&new).await?);
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
                 Waiting(format!("{path} is {edited} after the edits, but {new} in a new cluster"))
             }))
@@ -297,25 +301,25 @@ impl ScenarioRun<'_> {
 }
 
 /// Returns the etcd `(major, minor)` versions in the spec and in the status.
-fn minor_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
+fn spec_and_status_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
     let minor = |part: &str| object[part]["version"].as_str().and_then(parse_major_minor);
     minor("spec").zip(minor("status"))
 }
 
 /// Whether the spec requests an upgrade that skips a minor version, which the operator rejects.
 fn skips_a_minor_release(object: &Value) -> bool {
-    minor_versions(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
+    spec_and_status_versions(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
 /// Whether a minor version change is waiting for a backup to an unreachable store.
 fn awaits_impossible_backup(object: &Value) -> bool {
     object["spec"]["backup"]["store"].is_object()
         && !TABLE.has_reachable_store(&object["spec"])
-        && minor_versions(object).is_some_and(|(wanted, running)| wanted != running)
+        && spec_and_status_versions(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Describes a stuck operator by its condition reason, so that runs with the same cause are grouped together.
-fn describe_stuck_operator(resource: &ObservedCluster) -> PollResult {
+fn stuck_poll_result(resource: &ObservedCluster) -> PollResult {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))

@@ -161,7 +161,7 @@ impl ScenarioRun<'_> {
 
     fn log_followed_advice(&mut self, command: String) -> String {
         let what = format!("follows the advice to {command}");
-        self.log_as(TimelineKind::User, format!("user: {what}"));
+        self.log_entry(TimelineKind::User, format!("user: {what}"));
         self.emit_marker(MarkerKind::User, what, None);
         command
     }
@@ -181,7 +181,7 @@ impl ScenarioRun<'_> {
                 self.oracles.has_lost_backup |= fault.duration().is_none();
                 self.oracles.requests.clear_min_revisions();
             }
-            Some(DamageKind::Schema) => self.oracles.spec.note_pruned_fields(),
+            Some(DamageKind::Schema) => self.oracles.spec.record_crd_pruning(),
             _ => {}
         }
     }

@@ -27,12 +27,12 @@ impl ScenarioRun<'_> {
         let request = match key {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
-            RECOVERY_ANNOTATION if !is_advised => Some((QuorumRecovery, self.voter_revision())),
-            RECOVERY_ANNOTATION => Some((QuorumRecovery, self.surviving_revision())),
-            RESTORE_ANNOTATION if is_advised => Some((Restore, self.surviving_revision())),
-            RESTORE_ANNOTATION => Some((Restore, self.restore_revision(value).await?)),
+            RECOVERY_ANNOTATION if !is_advised => Some((QuorumRecovery, self.max_voter_revision())),
+            RECOVERY_ANNOTATION => Some((QuorumRecovery, self.recoverable_revision())),
+            RESTORE_ANNOTATION if is_advised => Some((Restore, self.recoverable_revision())),
+            RESTORE_ANNOTATION => Some((Restore, self.restore_min_revision(value).await?)),
             USE_VOLUMES_ANNOTATION if is_advised => {
-                Some((ReuseVolumes, self.volume_revision(value)))
+                Some((ReuseVolumes, self.volume_min_revision(value)))
             }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
             _ => None,
@@ -96,14 +96,14 @@ impl ScenarioRun<'_> {
     }
 
     /// Returns the highest revision in the backup store or on a responsive voter.
-    fn surviving_revision(&self) -> Option<MinRevision> {
+    fn recoverable_revision(&self) -> Option<MinRevision> {
         let because = "the backup store had every write up to revision";
         let stored =
             self.stored_revisions().map(|it| MinRevision { revision: it.restorable, because });
-        stored.max(self.voter_revision())
+        stored.max(self.max_voter_revision())
     }
 
-    fn voter_revision(&self) -> Option<MinRevision> {
+    fn max_voter_revision(&self) -> Option<MinRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let observed = self.last.as_ref().filter(|_| self.faults.is_healed());
         let observed = observed.filter(|it| self.destroyed < Some(it.at));
@@ -118,7 +118,10 @@ impl ScenarioRun<'_> {
 
     /// Returns the minimum revision that a restore must preserve. `value` is the `restore` annotation, which names a
     /// revision or an EtcdBackup.
-    async fn restore_revision(&mut self, value: &str) -> Result<Option<MinRevision>, RunFailure> {
+    async fn restore_min_revision(
+        &mut self,
+        value: &str,
+    ) -> Result<Option<MinRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
             return Ok(self.requested_min_revision(revision.parse().ok()));
@@ -141,7 +144,7 @@ impl ScenarioRun<'_> {
 
     /// Returns the revision that the volumes of cluster `uid` must hold: that of the last acknowledged write. Returns
     /// `None` if another cluster served last or the volumes are damaged.
-    fn volume_revision(&self, uid: &str) -> Option<MinRevision> {
+    fn volume_min_revision(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         (uid == oracles.lineage.uid && !oracles.is_damaged)

@@ -11,7 +11,7 @@ use kube::{
 };
 use tempfile::NamedTempFile;
 
-use super::{KubeOptions, request_failed};
+use super::{KubeOptions, kube_setup_error};
 
 /// Time allowed for opening a connection to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ impl Connection {
         })?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         let kube = Client::try_from(config.clone());
-        let kube = kube.map_err(|error| request_failed("create a Kubernetes client", &error))?;
+        let kube = kube.map_err(|error| kube_setup_error("create a Kubernetes client", &error))?;
         Ok(Self { config, kube, options: options.clone() })
     }
 

@@ -23,6 +23,6 @@ mod world;
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
 pub use options::{KubeOptions, OperatorChoice, ReachChoice};
 
-fn request_failed(doing: &str, error: &kube::Error) -> WorldSetupError {
+fn kube_setup_error(doing: &str, error: &kube::Error) -> WorldSetupError {
     super::failed_to(doing, format_error_chain(error))
 }

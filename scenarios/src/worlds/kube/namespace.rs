@@ -17,7 +17,7 @@ use kube::{
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::request_failed;
+use super::kube_setup_error;
 
 /// How long to wait for Kubernetes to delete everything that the run created.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -45,13 +45,13 @@ impl RunNamespace {
         let name = name.map_err(|error| {
             let doing = given
                 .map_or("create a namespace".to_owned(), |it| format!("find the namespace {it}"));
-            request_failed(&doing, &error)
+            kube_setup_error(&doing, &error)
         })?;
         let is_temporary = given.is_none();
         let mut namespace =
             Self { kube: kube.clone(), name, is_temporary, before: BTreeSet::new() };
         let doing = format!("list the PVCs in namespace {}", namespace.name);
-        let pvcs = namespace.list_pvcs().await.map_err(|error| request_failed(&doing, &error))?;
+        let pvcs = namespace.list_pvcs().await.map_err(|error| kube_setup_error(&doing, &error))?;
         namespace.before = pvcs.into_iter().map(|(uid, _)| uid).collect();
         Ok(namespace)
     }

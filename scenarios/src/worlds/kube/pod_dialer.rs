@@ -217,7 +217,7 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
 /// accepted connection alone proves nothing, because in some networks a gateway accepts every connection.
 async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
-        Ok(Ok(_)) if is_etcd_responding(pod).await || has_metrics(pod).await => {
+        Ok(Ok(_)) if is_etcd_responding(pod).await || serves_metrics(pod).await => {
             PodAccessMode::Direct
         }
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => PodAccessMode::Direct,
@@ -226,7 +226,7 @@ async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
 }
 
 /// Whether `pod` serves `/metrics`. That port is plain HTTP, so this also detects members that require client TLS.
-async fn has_metrics(pod: SocketAddr) -> bool {
+async fn serves_metrics(pod: SocketAddr) -> bool {
     let page = TcpDial.page(&pod.ip().to_string(), METRICS_PORT, "/metrics");
     page.await.is_ok()
 }

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 /// How long to wait for kubectl to print its listening address.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+const KUBECTL_START_TIMEOUT: Duration = Duration::from_secs(10);
 
 type PendingForward = Shared<BoxFuture<'static, Result<Arc<PortForward>, String>>>;
 
@@ -83,7 +83,7 @@ impl PortForwarder {
             .stderr(Stdio::piped())
             .kill_on_drop(true);
         let started = self.runtime.spawn(async move {
-            match timeout(START_TIMEOUT, spawn_kubectl(command)).await {
+            match timeout(KUBECTL_START_TIMEOUT, spawn_kubectl(command)).await {
                 Ok(result) => result.map_err(|error| match error.kind() {
                     io::ErrorKind::NotFound => {
                         "pod IPs are not reachable from this machine, and port forwarding needs \

@@ -9,7 +9,7 @@ use k8s_openapi::api::{core::v1::Node, storage::v1::StorageClass};
 use kube::{Api, Client, ResourceExt, api::ListParams};
 use simulator::kubernetes::control_plane::{ClusterTopology, VolumeTopology};
 
-use super::request_failed;
+use super::kube_setup_error;
 use crate::scenario::{
     KubernetesSetup,
     kubernetes_setup::{CONTROL_PLANE_SENTENCE, add_on_sentences, volume_topology_sentence},
@@ -42,9 +42,9 @@ pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), 
         return Ok(());
     }
     let nodes = Api::<Node>::all(kube.clone()).list(&ListParams::default()).await;
-    let nodes = nodes.map_err(|error| request_failed("list the nodes", &error))?;
+    let nodes = nodes.map_err(|error| kube_setup_error("list the nodes", &error))?;
     let classes = Api::<StorageClass>::all(kube.clone()).list(&ListParams::default()).await;
-    let classes = classes.map_err(|error| request_failed("list the storage classes", &error))?;
+    let classes = classes.map_err(|error| kube_setup_error("list the storage classes", &error))?;
     match first_unmet_requirement(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(WorldSetupError(format!(

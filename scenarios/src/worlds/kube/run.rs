@@ -187,7 +187,7 @@ fn sampling_summary(world: &KubeWorld) -> String {
          running pods for at most {} ms; pods were reached {mode}",
         found.samples,
         found.unanswered,
-        found.longest_false.as_millis(),
+        found.max_overcount.as_millis(),
     )
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct SamplingResults {
     /// The number of samples that failed or timed out.
     pub(crate) unanswered: u64,
     /// The longest time for which `status.readyReplicas` exceeded the number of running pods.
-    pub(crate) longest_false: Duration,
+    pub(crate) max_overcount: Duration,
     pub(crate) violations: Vec<Violation>,
 }
 
@@ -112,7 +112,7 @@ impl SampleChecker {
         };
         results.samples += 1;
         let evidence = self.rule.judge(sample);
-        results.longest_false = results.longest_false.max(self.rule.longest_overcount());
+        results.max_overcount = results.max_overcount.max(self.rule.longest_overcount());
         // Report a continuous violation only once.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
             let (invariant, at) = (self.rule.name(), sample.at);
@@ -150,7 +150,7 @@ mod tests {
         let samples: Vec<_> = (0..30).map(|i| Some(observation(i * 200, 3, 2))).collect();
         let results = check_samples(&samples);
         assert_eq!(results.violations.len(), 1);
-        assert_eq!(results.longest_false, Duration::from_millis(29 * 200));
+        assert_eq!(results.max_overcount, Duration::from_millis(29 * 200));
     }
 
     #[test]
@@ -159,6 +159,6 @@ mod tests {
             check_samples(&[Some(observation(0, 3, 2)), None, Some(observation(9000, 3, 2))]);
         assert!(results.violations.is_empty());
         assert_eq!((results.samples, results.unanswered), (2, 1));
-        assert_eq!(results.longest_false, Duration::ZERO);
+        assert_eq!(results.max_overcount, Duration::ZERO);
     }
 }

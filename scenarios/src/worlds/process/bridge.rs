@@ -20,12 +20,12 @@ use super::{address::CLUSTER_DNS, dns, network};
 
 /// Creates bridges between network namespaces and the simulated network.
 #[derive(Clone)]
-pub(super) struct BridgeFactory {
+pub(super) struct SimNetworkBridge {
     pub(super) net: Arc<dyn Net>,
     names: WorldResolver,
 }
 
-impl BridgeFactory {
+impl SimNetworkBridge {
     pub(super) fn from_world(world: &World) -> Self {
         Self { net: Arc::clone(world.net()), names: world.names().clone() }
     }

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use super::{
     NamespaceSandbox,
     bind::host_path,
-    bridge::BridgeFactory,
+    bridge::SimNetworkBridge,
     container::{self, ContainerSpec, KillOnDrop},
     image,
     sandbox::{DNS_SEARCH_DOMAINS, resolv_conf},
@@ -50,7 +50,7 @@ impl Busybox {
     /// Returns a container image for `world` that runs busybox.
     #[must_use]
     pub fn image(&self, sandbox: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
-        let (disk, bridges) = (sandbox.disk().to_owned(), BridgeFactory::from_world(world));
+        let (disk, bridges) = (sandbox.disk().to_owned(), SimNetworkBridge::from_world(world));
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
@@ -81,7 +81,7 @@ fn checked_host_path(root: &Path, path: &str) -> io::Result<PathBuf> {
 struct BusyboxImage {
     busybox: Busybox,
     disk: PathBuf,
-    bridges: BridgeFactory,
+    bridges: SimNetworkBridge,
 }
 
 impl Images for BusyboxImage {

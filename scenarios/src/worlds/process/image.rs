@@ -26,7 +26,7 @@ pub(super) const DEFAULT_ENV: [(&str, &str); 2] = [
 ];
 
 /// Host devices that are mounted into every container.
-const DEVICES: [&str; 4] = ["/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"];
+const HOST_DEVICES: [&str; 4] = ["/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"];
 
 const IMAGE_DIRS: [&str; 4] = ["tmp", "var/etcd", "var/lib/etcd", "etc"];
 
@@ -95,7 +95,7 @@ pub(super) fn unpack(root: &Path) -> io::Result<()> {
     for (file, content) in IMAGE_FILES {
         fs::write(root.join(file), content)?;
     }
-    for place in DEVICES.into_iter().chain([ETCD_PATH]) {
+    for place in HOST_DEVICES.into_iter().chain([ETCD_PATH]) {
         let place = host_path(root, place);
         fs::create_dir_all(place.parent().unwrap_or(root))?;
         fs::write(place, "")?;
@@ -105,7 +105,7 @@ pub(super) fn unpack(root: &Path) -> io::Result<()> {
 
 /// Returns the bind mounts for the executable, the devices and any shared libraries that it needs.
 pub(super) fn bind_mounts(program: &Path) -> io::Result<Vec<BindMount>> {
-    let shared = DEVICES.into_iter().chain(libraries::required_library_dirs(program)?);
+    let shared = HOST_DEVICES.into_iter().chain(libraries::required_library_dirs(program)?);
     let shared = shared.map(|path| (PathBuf::from(path), path));
     let all = shared.chain([(program.to_owned(), ETCD_PATH)]);
     Ok(all

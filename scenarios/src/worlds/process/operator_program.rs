@@ -28,7 +28,7 @@ use tokio::{
 };
 
 use super::{
-    bridge::BridgeFactory,
+    bridge::SimNetworkBridge,
     container::{KillOnDrop, Process},
     operator_pod::OperatorPod,
 };
@@ -132,7 +132,7 @@ impl OperatorSupervisor {
         let supervisor = Arc::downgrade(self);
         let die = move || supervisor.upgrade().iter().for_each(|it| it.kill());
         let tap = self.interceptor.clone().map(|it| ClientTap::new(self.counter.clone(), it, die));
-        let network = BridgeFactory::from_world(&self.world).create_namespace(self.host, tap)?;
+        let network = SimNetworkBridge::from_world(&self.world).create_namespace(self.host, tap)?;
         let pod = OperatorPod {
             name: format!("operator-{}", self.host.0),
             command: self.commands.operator.clone(),

@@ -30,7 +30,7 @@ use super::{
 use crate::stop_signal::EXIT_WITH_PARENT_ENV;
 
 /// Time the sandboxed process has to exit after a signal before it is killed.
-const GRACE_PERIOD_SECONDS: u32 = 3;
+const KILL_DELAY_SECONDS: u32 = 3;
 
 const FORWARDED_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
@@ -134,7 +134,7 @@ fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
         return kill(command, Signal::SIGKILL);
     }
     // Use an alarm, because threads cannot be spawned after unsharing the PID namespace.
-    alarm::set(GRACE_PERIOD_SECONDS);
+    alarm::set(KILL_DELAY_SECONDS);
     kill(command, signal)
 }
 

@@ -20,7 +20,7 @@ use kube::{
 use parking_lot::Mutex;
 use serde_json::json;
 
-use crate::worlds::kube::request_failed;
+use crate::worlds::kube::kube_setup_error;
 
 /// The label that the `kind-config` deployment sets on the operator's pods.
 const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
@@ -76,7 +76,7 @@ impl DeployedOperator {
             None => (Api::all(kube.clone()), label.to_owned()),
         };
         let found = api.list(&ListParams::default().labels(&selector)).await;
-        let found = found.map_err(|error| request_failed("list the operator's pods", &error))?;
+        let found = found.map_err(|error| kube_setup_error("list the operator's pods", &error))?;
         let (store, writer) = reflector::store();
         let watched = watcher(api, watcher::Config::default().labels(&selector)).default_backoff();
         tokio::spawn(reflector(writer, watched).for_each(|_| async {}));

@@ -24,7 +24,7 @@ use program::OperatorProcess;
 use simulator::world::Interceptor;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::{OperatorChoice, connection::Connection, pod_dialer::PodDialer, request_failed};
+use super::{OperatorChoice, connection::Connection, kube_setup_error, pod_dialer::PodDialer};
 use crate::worlds::failed_to;
 
 /// The delay before a killed local operator is restarted.
@@ -185,7 +185,7 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     let crd = operator::crd();
     let name = crd.metadata.name.clone().unwrap_or_default();
     let doing = format!("install the CRD {name}");
-    let failed = |error: kube::Error| request_failed(&doing, &error);
+    let failed = |error: kube::Error| kube_setup_error(&doing, &error);
     let params = PatchParams::apply("scenarios").force();
     crds.patch(&name, &params, &Patch::Apply(&crd)).await.map_err(failed)?;
     let established = async {
