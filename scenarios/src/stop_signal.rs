@@ -20,7 +20,7 @@ use tokio::{
 /// Environment variable that tells a real-time run to exit when its parent process does.
 pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 
-/// A shell reports death by a signal as this base plus the signal number.
+/// A process killed by signal N has the shell exit code 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
 /// Signals within this period count as one, because the `timeout` command signals a process and then its process group.

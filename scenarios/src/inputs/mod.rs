@@ -1,7 +1,7 @@
 //! The inputs that a user can give the operator: spec fields, annotations and manifests.
 //!
-//! `table.yaml` lists values for each of them. The unscripted generator draws from it, and the oracles use it to decide
-//! whether a spec is valid without asking the operator's own validation.
+//! `table.yaml` lists test values for each input. The generator of unscripted (random) scenarios picks values from this
+//! table. The checks use it to decide whether a spec is valid, independently of the operator's own validation.
 
 pub(crate) mod placeholder;
 mod table;

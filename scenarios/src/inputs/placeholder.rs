@@ -4,7 +4,6 @@ use jiff::{SignedDuration, Timestamp};
 
 const PLACEHOLDER_PREFIX: &str = "${";
 
-/// The placeholder for the name of the newest backup.
 pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 
 /// The text that replaces a placeholder that has no value. The operator must reject the resulting request.
@@ -70,7 +69,6 @@ impl PlaceholderValues {
     }
 }
 
-/// Checks that every placeholder in `text` is known.
 pub(crate) fn check(text: &str) -> Result<(), UnknownPlaceholder> {
     PlaceholderValues::default().expand(text).map(drop)
 }

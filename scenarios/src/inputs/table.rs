@@ -6,7 +6,6 @@ use chaos::json_path;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The parsed `table.yaml`, which is embedded at compile time.
 pub(crate) static TABLE: LazyLock<InputTable> = LazyLock::new(|| {
     serde_saphyr::from_str(include_str!("table.yaml"))
         .expect("the embedded table.yaml is valid, which a test checks")
@@ -25,7 +24,7 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, Annotation>,
     pub(crate) actions: Vec<ExternalAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// For each prerequisite named in `Field::prepare`, the alternative scenario lines that create it.
+    /// Maps each prerequisite in `Field::prepare` to scenario lines. Any one of these lines creates it.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
@@ -35,11 +34,11 @@ pub(crate) struct InputTable {
 pub(crate) struct Field {
     /// Values that the operator must accept. A value that is listed twice is drawn twice as often.
     pub(crate) valid: Vec<Value>,
-    /// Values that the operator must reject in a condition.
+    /// Invalid values, which the operator must reject and report in a status condition.
     pub(crate) invalid: Vec<Value>,
     /// The path of another field whose value this field must equal.
     pub(crate) copies: Option<String>,
-    /// The share of seeds that use this field.
+    /// The probability that a generated scenario uses this field.
     odds: Option<f64>,
     /// Spec paths that must also be set when this field is set.
     pub(crate) needs: Vec<String>,
@@ -52,9 +51,9 @@ pub(crate) struct Field {
     pub(crate) required: bool,
     /// Whether the field can be set only at the same time as its parent, and never changed or removed afterwards.
     pub(crate) permanent: bool,
-    /// Whether an edit may have no immediate effect on Kubernetes objects, as with a schedule or a default value.
+    /// Whether editing the field may leave all Kubernetes objects unchanged, as editing a backup schedule does.
     pub(crate) latent: bool,
-    /// Whether the value is a Kubernetes type that the operator passes through, so its subfields need no entries.
+    /// Whether the operator copies this Kubernetes type unchanged, so that the table need not list its subfields.
     pub(crate) opaque: bool,
     /// Whether every valid value tolerates the taint on dedicated nodes.
     pub(crate) tolerates: bool,
@@ -62,11 +61,11 @@ pub(crate) struct Field {
     pub(crate) unreachable: bool,
 }
 
-/// The share of seeds that use a field whose entry does not set `odds`.
+/// The probability that a generated scenario uses a field whose entry does not set `odds`.
 const DEFAULT_FIELD_PROBABILITY: f64 = 0.05;
 
 impl Field {
-    /// Returns the share of seeds that use this field; 0 for a group that has no value of its own.
+    /// Returns the probability that a generated scenario uses this field. The default is 0 if it has no valid values.
     pub(crate) fn probability(&self) -> f64 {
         self.odds.unwrap_or(if self.valid.is_empty() { 0.0 } else { DEFAULT_FIELD_PROBABILITY })
     }
@@ -86,7 +85,7 @@ pub(crate) enum InputTiming {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Annotation {
-    /// Values that the API server accepts. The operator must still reject or ignore some of them.
+    /// Annotation values that the API server accepts, including some that the operator must reject or ignore.
     pub(crate) valid: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the annotation to have any effect.
@@ -98,7 +97,7 @@ pub(crate) struct Annotation {
     pub(crate) blocks: bool,
 }
 
-/// A user action that changes something other than the EtcdCluster, given as alternative scenario lines.
+/// A user action on something other than the EtcdCluster. Any one of `lines` performs it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ExternalAction {
@@ -108,7 +107,7 @@ pub(crate) struct ExternalAction {
     pub(crate) needs: Vec<String>,
 }
 
-/// Fixed scenario lines that lead to a rare cluster state. The random operations of a seed continue from there.
+/// Fixed opening lines of a generated scenario, which put the cluster in a rare state before random operations start.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioPrefix {
@@ -122,7 +121,6 @@ pub(crate) struct ScenarioPrefix {
 }
 
 impl InputTable {
-    /// Returns the entries of the fields that are set in `spec`.
     pub(crate) fn fields_set_in<'a>(
         &'a self,
         spec: &Value,
@@ -130,7 +128,6 @@ impl InputTable {
         self.fields.iter().filter(|(path, _)| json_path::get(spec, path).is_some())
     }
 
-    /// Returns the entries of the fields at or below `path`.
     pub(crate) fn fields_under<'a>(
         &'a self,
         path: &str,

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{Field, InputTable, placeholder};
 
-/// The validity of a spec according to the input table. A spec is as valid as its least valid field.
+/// The validity of a spec according to `table.yaml`. The worst result of any field applies to the whole spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Validity {
     /// Every value is listed as valid, and every rule between fields holds.

@@ -64,7 +64,6 @@ fn parse_delete_command(command: &str) -> Option<(String, String)> {
     Some((words.next()?.to_owned(), words.next()?.to_owned()))
 }
 
-/// How the simulated user reacts to commands that the status recommends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AdvicePolicy {
     /// The delay between reading a recommended command and running it. The user runs it even if it is outdated by then.
@@ -75,7 +74,6 @@ pub(crate) struct AdvicePolicy {
 /// A simulated user who watches the cluster's conditions and runs the commands that they recommend.
 #[derive(Debug, Default)]
 pub(crate) struct SimulatedUser {
-    /// How the user reacts to recommended commands; `None` if the user ignores them.
     policy: Option<AdvicePolicy>,
     /// The recommended command that the user has read but not yet run, and when it was read.
     pending: Option<(Advice, Duration)>,
@@ -89,7 +87,6 @@ impl SimulatedUser {
         self.policy = policy;
     }
 
-    /// Makes the user run the most recent recommended command again.
     pub(crate) fn repeat_last(&mut self) {
         self.repeats_last = true;
     }

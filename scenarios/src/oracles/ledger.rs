@@ -73,7 +73,6 @@ impl Ledger {
         self.last_acknowledged
     }
 
-    /// Returns the losses detected since the last call.
     pub(crate) fn take_losses(&mut self) -> Vec<WriteLoss> {
         std::mem::take(&mut self.losses)
     }

@@ -27,7 +27,6 @@ const IGNORED_FIELDS: [&str; 6] = [
 const IGNORED_CONFIG_PREFIXES: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
 
 impl FlattenedObjects {
-    /// Flattens `objects`, which belong to the EtcdCluster with this name and UID.
     pub(crate) fn from_objects(objects: &[Value], name: &str, uid: &str) -> Self {
         let mut settings = BTreeMap::new();
         for object in objects {

@@ -14,7 +14,7 @@ const UPGRADE_WAITS_FOR_WINDOW: &str = "an upgrade waits for the maintenance win
 /// Condition reasons that reject a spec regardless of the cluster's state.
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
-/// The time that the operator has to reconcile a spec edit. Until then, a rejection may refer to the previous spec.
+/// How long after a spec edit a rejection in the status may still refer to the previous spec.
 const STALE_REJECTION_PERIOD: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
@@ -44,12 +44,12 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The generation that the operator is rejecting, and the time when that was first seen with no fault active. The
-    /// time becomes `None` once the rejection has been checked against the input table.
+    /// The rejected `metadata.generation`, and when the rejection was first seen with no fault active. The time is
+    /// cleared once the spec has been checked against `table.yaml`, so that it is checked only once.
     rejected: Option<(i64, Option<Duration>)>,
-    /// The UID of the cluster, and the version that all its members ran while maintenance was not allowed.
+    /// The cluster's UID, and the etcd version that its members must keep until maintenance is approved.
     frozen_version: Option<(String, String)>,
-    /// Whether an older CRD has pruned fields, which the operator reports as `InvalidSpec`.
+    /// Whether a fault installed an older CRD, which prunes spec fields. The operator then reports `InvalidSpec`.
     was_pruned: bool,
 }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::durability::DataLineage;
 
-/// The revisions that a backup store holds for one data history of a cluster.
+/// The etcd revisions that a backup store holds for one [`DataLineage`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
@@ -40,8 +40,8 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether a backup manifest belongs to `lineage`, whose history ID is `history`. Earlier builds recorded that ID only
-/// with continuous backup, so a manifest without it is matched by its cluster UID and backup time.
+/// Whether a backup manifest belongs to `lineage`. Compares the manifest's `history` field with `history`. Older
+/// operator builds wrote that field only with continuous backup, so the fallback is the cluster UID and backup time.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;

@@ -1,4 +1,4 @@
-//! Findings, besides the verdict, from testing an operator through an adapter.
+//! Additional findings about a third-party operator, which is tested through an adapter file.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use super::CheckCategory;
 pub struct AdapterNotes {
     /// Scenario lines that were skipped because the operator does not support them.
     pub left_out: Vec<String>,
-    /// Violations of this project's own design rules, which do not affect the score.
+    /// Behaviour that this project forbids its own operator, such as write hot loops. It does not affect the score.
     pub unscored: Vec<String>,
     /// A feature that the simulator does not model and that may have caused the failure.
     pub not_modelled: Option<String>,

@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// How long campaign runs, truncated scenarios and failure diagrams continue after an invariant violation, so that they
-/// include the rest of the failure.
+/// Time after an invariant violation that is still run or drawn, to capture the rest of the failure. Applies to fuzzing
+/// runs, truncated scenarios and failure diagrams.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,7 +134,7 @@ pub struct Report {
     pub remarks: Option<AdapterNotes>,
     /// Scheduled faults that never triggered.
     pub never_came: Vec<String>,
-    /// Faults that tested nothing, with the reason. Includes those in `never_came`.
+    /// Faults that had no checked effect, each with the reason. Includes the faults that never triggered.
     pub untested: Vec<UntestedFault>,
     /// Duration on the world's clock, which is virtual in simulation.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
@@ -168,7 +168,7 @@ impl Report {
         self
     }
 
-    /// Turns a pass into a failure if a fault tested nothing, or if the run had traffic but no acknowledged write.
+    /// Applies `--strict`: fails a passing run if it has an [`UntestedFault`], or if no client write was acknowledged.
     #[must_use]
     pub fn with_strict_checks(mut self) -> Self {
         let first = self.untested_reasons().into_iter().next();
@@ -179,7 +179,7 @@ impl Report {
         self
     }
 
-    /// One line for each fault that tested nothing, and one for traffic without an acknowledged write.
+    /// Returns one line for each [`UntestedFault`], plus one if clients ran but no write was acknowledged.
     pub(crate) fn untested_reasons(&self) -> Vec<String> {
         let no_write =
             self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_WRITE_REASON.to_owned());

@@ -1,10 +1,10 @@
-//! Faults in a scenario that tested nothing, for example because they never triggered.
+//! Faults that a run did not really test, for example because they never triggered.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// A fault that tested nothing, with the reason.
+/// A fault that never triggered or whose effect was never checked, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct UntestedFault {
     /// The fault's scenario line.
@@ -20,7 +20,7 @@ pub enum UntestedReason {
     LastedNoTime,
     NothingExpected,
     HitNobody,
-    /// An action or expectation of an unscripted scenario did not apply in the cluster's state.
+    /// A randomly generated action or expectation was skipped, because the cluster's state did not allow it.
     Skipped,
 }
 

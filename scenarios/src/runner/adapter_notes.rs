@@ -1,5 +1,4 @@
-//! Collects findings about a third-party operator that are reported but do not fail the run. This leniency applies only
-//! to runs with an adapter.
+//! Collects findings about a third-party operator (one tested through an adapter) that do not fail the run.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +8,8 @@ use simulator::kubernetes::api::resource::PODS;
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::report::{AdapterNotes, CheckCategory, Verdict};
 
-/// Error texts that indicate a simulator limitation. The simulator emits the first. Go clients emit the second when the
-/// API server does not serve a kind.
+/// Error texts that indicate a simulator limitation. The simulator reports "not modelled". Go clients report "no
+/// matches for kind" when the API server does not serve a kind.
 const NOT_MODELLED_MARKERS: [&str; 2] = ["not modelled", "no matches for kind"];
 
 /// Size of the operator log excerpt in a failure report: lines, and characters per line.
@@ -26,8 +25,8 @@ pub(super) struct AdapterFindings {
 }
 
 impl ScenarioRun<'_> {
-    /// Fails the run because the operator exited, unless the operator is a separate process that a fault is affecting.
-    /// That case is tolerated because most operators exit when they lose their Lease or the API server.
+    /// Fails the run after an operator exit. The exit of a separate operator process is tolerated while a fault affects
+    /// it, because most operators exit when they lose their Lease or the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
             let category = Some(CheckCategory::GetsThere);
@@ -60,7 +59,8 @@ impl ScenarioRun<'_> {
         last.take(LOG_EXCERPT_LIMITS.0).map(shown).collect()
     }
 
-    /// Reports adapter expressions that never yielded a value, because a broken adapter looks like an idle operator.
+    /// Returns a warning for each adapter expression that never yielded a value. Without the warning, a broken adapter
+    /// would look like an operator that does nothing.
     pub(super) fn adapter_warnings(&self) -> Vec<String> {
         let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
         let readings = all

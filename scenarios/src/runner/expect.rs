@@ -26,8 +26,8 @@ const REELECTION_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// was already in flight.
 const STALE_STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
-/// Interval between observations of a cluster that must stay stable. Shorter changes still show up as pod restarts or
-/// operator writes.
+/// Interval between observations of a cluster that must stay stable. A disruption between two observations is still
+/// detected through pod restart counts or operator writes.
 const STABLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Minimum time for which the operator's idle API traffic is measured after a fault.
@@ -182,8 +182,8 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits until any election that the last fault caused is over. Meanwhile, fails if the members agree but the
-    /// cluster is not converged, unless they disagreed earlier or the status showed a stale health check.
+    /// Waits until any leader election caused by the last fault is over. The cluster must stay converged meanwhile,
+    /// unless the fault's effects are still visible: members that disagree, or a status with an outdated ready count.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
@@ -209,8 +209,8 @@ impl ScenarioRun<'_> {
         self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
-    /// Checks that for `lasting` the cluster stays converged, keeps its pods and members, and leaves the operator idle.
-    /// If the cluster is still being created, the period starts when it first converges.
+    /// Checks that, for the duration `lasting`, the cluster stays converged, no pod or member changes, and the operator
+    /// is idle. For a new cluster, the period starts when it first converges.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,
@@ -328,7 +328,6 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Fails unless the status's `observedGeneration` matches the current spec.
 fn check_status_is_current(observed: &Observation) -> Result<(), String> {
     let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let is_current = resource.observed_generation == Some(resource.generation);
@@ -352,7 +351,7 @@ fn check_status_mentions(observed: &Observation, text: &str) -> Result<(), Strin
     Err(describe_conditions(observed))
 }
 
-/// Returns the completion time of the last drill, if it passed.
+/// Returns the completion time of the last drill (restore test), if it passed.
 pub(super) fn last_passed_drill(observed: &Observation) -> Option<String> {
     observed.resource.as_ref()?.drilled.clone()
 }

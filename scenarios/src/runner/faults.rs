@@ -29,7 +29,6 @@ use crate::{
 const API_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ScenarioRun<'_> {
-    /// Injects the fault now, or schedules it according to its trigger.
     pub(super) async fn inject_or_schedule(&mut self, scheduled: ScheduledFault) -> StepResult {
         if scheduled.trigger == FaultTrigger::Now {
             // Choose targets from a fresh observation.
@@ -40,7 +39,6 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Ends all active faults and cancels the scheduled ones.
     pub(super) async fn heal_all_faults(&mut self) -> StepResult {
         self.faults.cancel_all(self.user.elapsed());
         loop {
@@ -58,7 +56,6 @@ impl ScenarioRun<'_> {
         self.advance_time_with_interval(limit, OBSERVE_INTERVAL).await
     }
 
-    /// Like `advance_time`, with `interval` as the observation interval.
     pub(super) async fn advance_time_with_interval(
         &mut self,
         limit: Duration,
@@ -73,7 +70,6 @@ impl ScenarioRun<'_> {
         self.process_due_faults().await
     }
 
-    /// Heals expired faults and injects those that are due.
     async fn process_due_faults(&mut self) -> StepResult {
         self.heal_expired_faults().await?;
         self.retarget_link_faults().await?;
@@ -190,7 +186,6 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Chooses the members that the fault targets, from the last observation.
     async fn choose_victims(
         &mut self,
         fault: &Fault,
@@ -235,7 +230,7 @@ impl ScenarioRun<'_> {
         self.emit_marker(about, fault.to_string(), pod);
     }
 
-    /// Tells the invariants and oracles what a fault is about to damage.
+    /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
     fn declare_fault_damage(&mut self, fault: &Fault) {
         if self.scenario.unscripted {
             self.notify_oracles_of_fault(fault);
@@ -285,8 +280,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can target `victim`. A fault that chooses its target when it is injected also skips members on which
-/// it would have no effect.
+/// Whether `fault` can be injected into `victim`. If the fault picks its own target, it must also have an effect there:
+/// the pod must be running or, for node and data faults, scheduled on a node.
 fn can_hit(fault: &Fault, world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let definition = fault.definition();
     let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {

@@ -14,14 +14,14 @@ use crate::{
     scenario::{Expectation, Instruction, actions::data::RECORD_RESTORE_TARGET},
 };
 
-/// Settings and results of the checks on a run's completed client histories.
+/// Check settings and results for the client histories (recorded etcd operations) that have ended.
 pub(super) struct CompletedHistories {
-    /// How clients may remove shared keys in this run.
+    /// Whether clients may delete keys and attach leases to them in this run.
     pub(super) removals: AllowedRemovals,
     /// The completed histories, if the request set `keep_histories`.
     pub(super) kept: Option<Vec<History>>,
     budget: SearchBudget,
-    /// The first check that reached no decision.
+    /// The first history check that was inconclusive.
     undecided: Option<UndecidedCheck>,
 }
 
@@ -35,16 +35,15 @@ impl CompletedHistories {
         }
     }
 
-    /// Fails if a check of any history reached no decision.
     pub(super) fn fail_if_undecided(&self) -> StepResult {
         let Some(check) = &self.undecided else { return Ok(()) };
         Err(RunFailure::new(Verdict::Undecided, check.to_string()))
     }
 }
 
-/// Returns whether clients may delete keys and use leases. The point-in-time restore check treats a missing key as data
-/// loss, so deletes are off if the scenario expects `MomentReadable`. Leases are off in any run that may record a
-/// restore target, because restored leases may expire soon.
+/// Returns whether clients may delete keys and use leases. Deletes are off if the scenario checks a point-in-time
+/// restore, because that check treats a missing key as data loss. Leases are off if the run may record a restore
+/// target, because leases may expire soon after the restore.
 fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
@@ -57,7 +56,7 @@ fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
 }
 
 impl ScenarioRun<'_> {
-    /// Runs every check on a history, including the delivery of its writes to the watcher.
+    /// Runs every check on a client history, including that the watch client received its writes.
     pub(super) fn verify_history(&self, history: &History) -> CheckResults {
         let mut findings = history.verify(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
@@ -80,8 +79,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Waits until the watcher has received the writes so far, or they are overdue. Otherwise the
-    /// last minute of a run would pass unchecked.
+    /// Waits until the watch client has received all writes so far, or the delivery timeout passes. Without this wait,
+    /// the delivery of the run's last writes would not be checked.
     pub(super) async fn wait_for_watcher(&self) {
         let (Some(traffic), Some(watcher)) = (&self.traffic, &self.watcher) else { return };
         let until = self.user.elapsed();

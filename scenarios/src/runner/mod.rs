@@ -52,12 +52,11 @@ struct RunFailure {
     reason: String,
     /// The category of the check that the operator failed, or `None` if the world or the scenario caused the failure.
     category: Option<CheckCategory>,
-    /// What was still missing, if an expectation timed out.
+    /// The unmet part of the expectation, if the failure is a timeout.
     unmet: Option<String>,
 }
 
 impl RunFailure {
-    /// Creates a failure without a category. `ScenarioRun::check_expectation` sets one for failed expectations.
     fn new(verdict: Verdict, reason: String) -> Self {
         Self { verdict, reason, category: None, unmet: None }
     }
@@ -171,9 +170,7 @@ struct ScenarioRun<'a> {
     traffic: Option<Traffic>,
     /// A watch client that stays connected across restores.
     watcher: Option<Watcher>,
-    /// Whether the user's last manifest bootstraps the cluster from a backup.
     bootstraps_from_backup: bool,
-    /// Violations found in the histories of clients that have stopped.
     history_violations: Vec<Violation>,
     ended_histories: histories::CompletedHistories,
     summary: HistorySummary,
@@ -187,35 +184,33 @@ struct ScenarioRun<'a> {
     resized: Option<(Duration, u32)>,
     timeline: Vec<TimelineEntry>,
     faults: FaultSchedule,
-    /// Faults found so far that tested nothing.
+    /// Faults so far that never triggered or whose effect was never checked.
     untested: Vec<UntestedFault>,
-    /// Injected faults that no expectation or wait has followed yet.
+    /// Faults injected since the last expectation or wait, so their effect is still unchecked.
     unchecked_faults: Vec<String>,
-    /// The status summary at the time of the first invariant violation.
     status_at_violation: Option<Vec<String>>,
     step_began: Duration,
-    /// Number of times the clients have restarted with a new history.
+    /// Sequence number of the current client history. It grows each time the clients start a new one.
     histories: u32,
     /// Number of drills (restore tests) that passed.
     drills: u64,
     /// Largest database file of any member since the last soak report, in bytes.
     largest_database: i64,
-    /// Whether the cluster has converged at least once in this run, at any size.
     has_converged: bool,
     /// The highest revision that clients have seen for this cluster's data.
     highest_revision: i64,
     findings: adapter_notes::AdapterFindings,
-    /// Number of in-place restores requested.
+    /// Number of restores that may each have changed the cluster ID.
     went_back: u32,
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
     called: CallCounts,
-    /// The period that the scenario's traffic rates refer to: one second, unless a soak run sets another.
+    /// The unit of the scenario's traffic rates: one second, unless a soak run sets a longer one.
     per: Duration,
     /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
     skips_unsupported: bool,
     ends_when_broken: bool,
-    /// The state of the oracles. Only unscripted scenarios use it.
+    /// State of the checks for unscripted (randomly generated) scenarios.
     oracles: unscripted::OracleState,
 }
 
@@ -234,7 +229,6 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Runs one step and emits its report.
     async fn run_step(&mut self, index: usize, step: &Step) -> StepResult {
         (self.emit)(RunEvent::Began { index, title: step.title.clone() });
         let (began, calls) = (self.user.elapsed(), self.user.world.calls());
@@ -347,7 +341,7 @@ impl ScenarioRun<'_> {
         self.watcher = watches.then(|| self.user.start_watcher());
     }
 
-    /// Starts the clients with history number `history`, if the scenario has traffic.
+    /// Starts the client workload, if the scenario has one. `history` is the sequence number of its history.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|traffic| {
             self.user.start_traffic(TrafficRates {
@@ -460,7 +454,6 @@ impl ScenarioRun<'_> {
         (self.emit)(RunEvent::Happened(entry));
     }
 
-    /// Stops the clients and checks their history.
     async fn stop_traffic(&mut self) {
         let Some(mut traffic) = self.traffic.take() else { return };
         traffic.stop().await;

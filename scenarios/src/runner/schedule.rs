@@ -16,14 +16,13 @@ pub struct FaultSchedule {
     lasting: Vec<InjectedFault>,
     last_end: Option<Duration>,
     last_end_for_members: Option<Duration>,
-    /// How often each kind of fault has fired.
     fired: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum DueCondition {
     At(Duration),
-    /// A repeating fault that has fired before fires again at this time, unless it is cancelled.
+    /// The next firing time of a fault that repeats until it is cancelled and has already fired once.
     Again(Duration),
     When(TriggerSituation),
     /// The fault found no target, and is retried after every observation.
@@ -76,7 +75,6 @@ impl FaultSchedule {
         *self.fired.entry(fault.kind()).or_default() += 1;
     }
 
-    /// How often faults of this kind have fired.
     #[must_use]
     pub fn fire_count(&self, fault: &Fault) -> u64 {
         self.fired.get(&fault.kind()).copied().unwrap_or_default()
@@ -107,8 +105,8 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// Extends the active fault of the same kind and strength on `victim`, and returns whether there was one. If the
-    /// two were tracked separately, the first to expire would heal both.
+    /// Extends an active fault of the same kind and strength on `victim`, and returns whether there was one. Two
+    /// separate entries would not work: healing the first would also end the second.
     pub fn extend_if_active(
         &mut self,
         fault: &Fault,
@@ -154,7 +152,6 @@ impl FaultSchedule {
         moved.collect()
     }
 
-    /// Requeues a fault that could not be healed.
     pub fn requeue(&mut self, lasting: InjectedFault) {
         self.lasting.push(lasting);
     }
@@ -174,7 +171,6 @@ impl FaultSchedule {
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
-    /// Returns the scenario lines of the faults that have been active for less than `least`.
     #[must_use]
     pub fn faults_younger_than(&self, least: Duration, now: Duration) -> Vec<String> {
         // Exclude faults that wait for an API call, which have no duration.
@@ -202,13 +198,11 @@ impl FaultSchedule {
         self.lasting.is_empty()
     }
 
-    /// When the most recent fault ended, or `None` if none has.
     #[must_use]
     pub fn last_fault_end(&self) -> Option<Duration> {
         self.last_end
     }
 
-    /// When the most recent fault that targeted a member ended, or `None` if none has.
     #[must_use]
     pub fn last_member_fault_end(&self) -> Option<Duration> {
         self.last_end_for_members

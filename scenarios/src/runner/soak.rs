@@ -17,10 +17,10 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The world leaves idle mode at least this long before the next episode.
+/// Minimum time before the next episode at which the simulated network leaves its fault-free fast mode.
 const IDLE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 
-/// Maximum idle time that one client history covers.
+/// Longest time that a soak run idles before it checks the client history and starts a new one.
 const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
 
 impl ScenarioRun<'_> {
@@ -54,7 +54,6 @@ impl ScenarioRun<'_> {
         self.rotate_history(played).await
     }
 
-    /// Returns the scenario's cluster with the currently desired size and version.
     fn desired_cluster(&self) -> Cluster {
         let cluster = self.scenario.cluster.clone();
         let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())

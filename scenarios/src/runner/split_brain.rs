@@ -7,15 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chaos::Observation;
 
-/// Detects split brain by comparing successive observations of one cluster.
 #[derive(Default)]
 pub(super) struct SplitBrainDetector {
     /// UID of the EtcdCluster.
     of: Option<String>,
-    /// The applied index, by pod UID, of each member that last listed other members. Keying by pod UID avoids false
-    /// alarms after a quorum recovery, which also lowers the index but uses a new pod.
+    /// By pod UID, each member's applied index when its member list last included peers. A quorum recovery also lowers
+    /// the index, but it creates a new pod and so raises no false alarm.
     applied_with_peers: BTreeMap<String, u64>,
-    /// IDs of members that bootstrapped an empty cluster and have listed no other member since.
+    /// IDs of the members that are currently split off in an empty cluster of their own.
     found: BTreeSet<u64>,
 }
 

@@ -11,7 +11,6 @@ const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const MAX_REPORTED_EVENTS: usize = 3;
 
-/// Formats the conditions that differ from those of a healthy cluster.
 pub(super) fn unhealthy_conditions(conditions: &[Condition]) -> Vec<String> {
     format_conditions(conditions.iter().filter(|it| !it.is_healthy()))
 }
@@ -28,8 +27,8 @@ pub(super) fn changed_conditions(before: &[Condition], now: &[Condition]) -> Vec
     format_conditions(now.iter().filter(|it| !it.is_healthy() && !is_known(it)))
 }
 
-/// Formats conditions, merging those with the same reason and message: `Ready=False, Degraded=True: InvalidSpec:
-/// message`.
+/// Formats conditions as lines. Conditions with the same reason and message share a line, such as `Ready=False,
+/// Degraded=True: InvalidSpec: message`.
 fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
     let mut summary: Vec<(&Condition, String)> = Vec::new();
     for condition in conditions {
@@ -55,7 +54,7 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 }
 
 impl ScenarioRun<'_> {
-    /// Returns the unhealthy conditions and recent warnings at the first violation or, without one, the latest.
+    /// Returns the unhealthy conditions and recent warnings, as of the first invariant violation if there was one.
     pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(summary) = &self.status_at_violation {
             return summary.clone();

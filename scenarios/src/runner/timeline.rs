@@ -13,7 +13,6 @@ use crate::report::TimelineKind::{self, Operator, Other, Status};
 
 type LogLine = (TimelineKind, String);
 
-/// Returns one message for each change from `before` to `now`.
 pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<LogLine> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);

@@ -1,5 +1,5 @@
-//! Tracks faults that tested nothing, so that a passing run can report them: those that never triggered, found no
-//! target, were healed immediately, or had no expectation after them.
+//! Tracks the faults that a run did not really test, so that a passing run can report them. Such a fault never
+//! triggered, found no target, was healed immediately, or had no expectation after it.
 
 use chaos::faults::Fault;
 
@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks `expectation` and marks the faults injected before it as tested. `NoViolation` leaves them untested,
-    /// because it does not wait for their effects.
+    /// Checks `expectation` and marks all earlier faults as tested. `Expectation::NoViolation` does not mark them,
+    /// because it does not wait for a fault to take effect.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
@@ -60,7 +60,7 @@ impl ScenarioRun<'_> {
         self.record_untested(vec![line.to_string()], UntestedReason::Skipped);
     }
 
-    /// Returns all faults that tested nothing. Call at the end of a passing run.
+    /// Returns the faults that never triggered or were never checked. Call at the end of a passing run.
     pub(super) fn take_untested_faults(&mut self) -> Vec<UntestedFault> {
         self.record_untested(self.faults.pending_faults(), UntestedReason::RunWasOver);
         let unchecked_faults = std::mem::take(&mut self.unchecked_faults);

@@ -14,7 +14,6 @@ use simulator::{
 use crate::scenario::Setting;
 use crate::scenario::{Environment, KubernetesSetup, Span};
 
-/// Returns the simulator options for this Kubernetes setup.
 pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions {
     let environment = &setup.environment;
     let signed = |span: Option<Span>| {

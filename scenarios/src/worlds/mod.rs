@@ -60,7 +60,7 @@ pub enum PreparedWorld {
     },
 }
 
-/// Whether this process is to run the scenarios, or a child process has already run them.
+/// The result of preparing a world: either it is ready, or a sandboxed child process has already run the command.
 #[derive(Debug)]
 pub enum PrepareOutcome {
     /// This process runs the scenarios in the prepared world.
@@ -112,7 +112,8 @@ fn prepare_process(etcd: Option<&Path>) -> Result<PrepareOutcome, WorldSetupErro
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
 }
 
-/// Like [`prepare_world`], for `serve` or `process` with a third-party operator, given as shell commands.
+/// Prepares the `serve` or `process` world for a third-party operator that a shell command starts. As with
+/// [`prepare_world`], call it before starting any thread.
 ///
 /// # Errors
 ///

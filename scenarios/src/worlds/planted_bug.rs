@@ -1,4 +1,4 @@
-//! Starts the background task of a planted bug.
+//! Starts the background task of a planted bug: a deliberate operator bug that the checks must detect.
 
 use chaos::{
     mutants::{BugMechanism, extra_action},
@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::report::run::RunRequest;
 
-/// Spawns the planted bug's background task, if the request selects a bug that runs alongside the operator.
+/// Spawns the background task of the deliberate operator bug that `request` selects, if that bug has one.
 pub(super) fn spawn_planted_bug_tasks(
     world: &World,
     request: &RunRequest,

@@ -35,7 +35,6 @@ struct OperatorDeployment {
 
 #[derive(Default)]
 struct DeploymentState {
-    /// The number of restarts of each replica.
     restarts: [u32; 2],
     is_scaled_to_zero: bool,
 }

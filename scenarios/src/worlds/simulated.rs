@@ -46,7 +46,6 @@ use crate::{
 /// The delay between attempts to bind the API server's port after its process was killed.
 const BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// The operator under test, or the error from installing its CRDs or starting it.
 pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
 /// Starts the operator and the simulated user, then runs the scenario. The caller sets `trace_hash`, which is only
@@ -96,7 +95,7 @@ struct SimulatedWorld {
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// Counts the user's calls, so that they do not count as the operator's. Nothing reads this count.
+    /// A separate counter that keeps the user's calls out of the operator's call counts. It is never read.
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,
@@ -109,12 +108,10 @@ struct SimulatedWorld {
 #[derive(Default)]
 struct ActiveFaultState {
     api_frozen: bool,
-    /// The active node faults, as pairs of node name and power state.
     nodes: Vec<(String, Power)>,
 }
 
 impl SimulatedWorld {
-    /// Starts the operator and creates a host and a Kubernetes client for the user.
     async fn start(
         kubernetes: Kubernetes,
         pods: PodBackend,
@@ -322,7 +319,6 @@ impl World for SimulatedWorld {
     }
 }
 
-/// Returns the most severe power state among the active faults on `node`.
 fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> Power {
     let state = state.lock();
     let is_active = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);

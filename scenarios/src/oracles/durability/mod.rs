@@ -1,8 +1,8 @@
 //! Decides whether a loss of acknowledged writes was allowed.
 //!
-//! A loss is allowed only while a user request, such as a restore or the approval of a quorum recovery, is open and the
-//! operator has not rejected it. A request may have a minimum revision, up to which a surviving volume or the backup
-//! store had every write. The recovered cluster must contain all writes up to that revision.
+//! A loss is allowed only if the user has requested a restore, a quorum recovery or the like, and the operator has not
+//! rejected that request. If a surviving volume or the backup store had every write up to some revision, the recovered
+//! cluster must still contain those writes.
 
 use std::time::Duration;
 
@@ -18,8 +18,7 @@ const REJECTION_IS_FINAL: &str = "a rejected request never takes effect later";
 /// may still be finishing a check or a retry.
 const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
-/// Identifies the data history that a cluster serves. Each restore, quorum recovery and new cluster starts a new
-/// lineage.
+/// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DataLineage {
     pub(crate) uid: String,
@@ -41,8 +40,7 @@ pub(crate) enum RequestKind {
     ReuseVolumes,
 }
 
-/// The invariant that is violated when a recovery or restore loses writes that a surviving volume or the backup store
-/// had.
+/// Name of the invariant that a recovery or restore loses no write held by a surviving volume or the backup store.
 pub(crate) const KEEPS_REACHABLE_WRITES: &str =
     "a recovery or restore keeps the writes that it can reach";
 
@@ -57,11 +55,10 @@ impl RequestKind {
     }
 }
 
-/// The minimum revision that a recovery or restore must preserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MinRevision {
     pub(crate) revision: i64,
-    /// Explains why this revision must be preserved. The violation message appends the revision to this text.
+    /// The reason, as the start of a violation message, such as "a surviving member had revision".
     pub(crate) because: &'static str,
 }
 
@@ -74,7 +71,7 @@ pub(crate) struct RecoveryRequest {
     made_in: DataLineage,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
-    /// Whether the `restore` annotation no longer equals `value`.
+    /// Whether the user has withdrawn a restore request by changing or removing the `restore` annotation.
     is_withdrawn: bool,
     /// When the status first showed that the request had taken effect.
     done_at: Option<Duration>,
@@ -137,11 +134,10 @@ pub(crate) struct RequestObservation<'a> {
     pub(crate) lineage: Option<&'a DataLineage>,
     /// Whether the cluster is available and not paused, and no fault is active.
     pub(crate) is_undisturbed: bool,
-    /// The value of the `restore` annotation.
     pub(crate) restore: Option<&'a String>,
     /// Whether the `Degraded` condition says that the restore cannot start.
     pub(crate) rejects_restore: bool,
-    /// When the ledger client sent its last acknowledged write.
+    /// Send time of the last acknowledged write in the [`Ledger`](super::ledger::Ledger).
     pub(crate) last_write: Option<Duration>,
 }
 
@@ -157,7 +153,7 @@ impl RecoveryRequests {
         self.0.push(request);
     }
 
-    /// Whether a request can still take effect, so that clients cannot rely on their writes.
+    /// Whether any request may still discard acknowledged writes.
     pub(crate) fn has_open_request(&self) -> bool {
         self.0.iter().any(RecoveryRequest::is_open)
     }
@@ -174,8 +170,8 @@ impl RecoveryRequests {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or done, according to `seen`. Removes a done request once a later write has been
-    /// acknowledged, because the ledger has then detected any loss that the request caused.
+    /// Marks requests as rejected or done, according to `seen`. A done request is dropped after the next acknowledged
+    /// write, because that write reveals any loss that the request caused.
     pub(crate) fn observe(&mut self, seen: &RequestObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);

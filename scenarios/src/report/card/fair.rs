@@ -8,18 +8,18 @@ use std::time::Duration;
 use super::offered::{first_non_portable_sentence, substitute_wait};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
-/// The time added to every timeout. The slowest known operator adds two members, without faults, in under half of it.
+/// Time added to every timeout. The slowest known operator needs less than half of this to add two members.
 const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
 
-/// Replaces [`TIMEOUT_EXTENSION`] in scenarios that destroy data. An operator may wait for a member to restart five
-/// times, which takes 150 s.
+/// Time added to every timeout in scenarios that destroy data, instead of [`TIMEOUT_EXTENSION`]. An operator may wait
+/// for five container restarts (150 s) before it repairs a member.
 const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
 
-/// The maximum total of fixed waits in a score card scenario. Longer scenarios only suit virtual time.
+/// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow to run in real time.
 const MAX_TOTAL_WAIT: Duration = Duration::from_secs(240);
 
-/// Whether score cards include `scenario` by default. Excludes those that test guarantees specific to this operator,
-/// such as status messages or migrating off deleted PVCs.
+/// Whether score cards include `scenario` by default. Scenarios are excluded if they test behaviour specific to this
+/// project's operator, such as its status messages or its handling of deleted PVCs.
 #[must_use]
 pub fn is_scored_by_default(scenario: &Scenario) -> bool {
     let waits = scenario.instructions().map(|instruction| match instruction {

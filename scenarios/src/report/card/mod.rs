@@ -2,8 +2,8 @@
 //!
 //! Reading order: [`offered`] (which parts of a scenario an operator supports), [`fair`] (relaxed limits), [`score`].
 //!
-//! Invariant: a feature that the adapter declares unsupported, or that the world does not model, never counts as a
-//! failure to converge.
+//! Invariant: an operator is never scored as failing to converge because of a feature that it does not support or that
+//! the simulator does not model.
 
 pub mod fair;
 pub mod offered;

@@ -1,7 +1,7 @@
-//! Reduces a scenario to the parts that an operator supports, according to its adapter's `cannot` list.
+//! Removes the scenario lines that an operator does not support, according to its adapter's `cannot` list.
 //!
-//! Invariant: a sentence is only skipped if the rest of the scenario makes sense without it, and every skipped sentence
-//! is reported.
+//! Invariant: a line is only skipped if the rest of the scenario makes sense without it. Every skipped line is
+//! reported.
 
 use chaos::{
     adapter::{Adapter, ClusterChange},
@@ -23,7 +23,7 @@ const CANNOT_RETAIN_PVCS: &str = "volumes stay when it is deleted";
 /// operator time to start working before the next step.
 const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 
-/// The actions that apply to any etcd operator, each with the adapter `change` template that it requires.
+/// The user actions that apply to any etcd operator, each with the template that the adapter must define for it.
 const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
@@ -53,13 +53,13 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first entry of `undone` that is not a manual edit. Without that action, the scenario would test nothing.
+    /// The first skipped action or fault that the scenario exists to test. Manual edits of objects do not count.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,
 }
 
-/// The operator does not support this sentence, which the scenario depends on.
+/// The error for a required scenario line that the operator does not support.
 #[derive(Debug, thiserror::Error)]
 #[error("not offered: `{0}`")]
 pub struct UnsupportedSentence(pub String);
@@ -190,7 +190,7 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether `sentence`, in its current or older wording, starts with an entry of the adapter's `cannot` list.
+/// Whether the adapter's `cannot` list has a prefix of the scenario line `sentence`, or of its deprecated spelling.
 fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
     let older = older_wording(sentence);
     let mut wordings = older.as_deref().into_iter().chain([sentence]);
@@ -204,7 +204,7 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
         .all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
 }
 
-/// Returns the first entry of the adapter's `cannot` list that matches no scenario sentence.
+/// Returns the first entry of the adapter's `cannot` list that matches no known kind of scenario line.
 #[must_use]
 pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {

@@ -1,7 +1,7 @@
 //! An operator's score card: the result of each run, and a summary per check category.
 //!
-//! Invariant: if the world cannot complete a run, the run does not count as a failure to converge. Invariant violations
-//! that occurred before the run stopped still count.
+//! Invariant: a run that the test environment cannot complete does not count as a failure to converge. Any invariant
+//! violations before the run stopped still count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub struct ScoredRun {
     /// Why the run does not show whether the operator converges; `None` if the run is conclusive.
     pub not_judged: Option<String>,
     pub remarks: AdapterNotes,
-    /// Faults that never triggered, because the operator did not do what they waited for.
+    /// Faults that were never injected, because the operator behaviour that triggers them did not occur.
     pub never_came: Vec<String>,
     pub took_ms: u64,
     pub longest_stall_ms: u64,

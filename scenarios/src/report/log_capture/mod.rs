@@ -28,7 +28,6 @@ thread_local! {
     static CAPTURED_ERRORS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The maximum number of error messages that are captured per thread.
 const MAX_CAPTURED_ERRORS: usize = 20;
 
 /// A `tracing` layer that captures the operator's errors and plans.

@@ -15,7 +15,7 @@ thread_local! {
 /// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
 const MAX_BUFFERED_PLANS: usize = 4096;
 
-/// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](chaos::world::CallCounts).
+/// The Kubernetes and etcd calls of each planner action, as keys of [`CallCounts`](chaos::world::CallCounts).
 const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
@@ -55,15 +55,15 @@ pub struct LoggedPlan {
 /// The plans that the operator logged between two observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlans {
-    /// The last plan before the interval, which the operator may still have been carrying out.
+    /// The last plan before the earlier observation. The operator may still have been executing it.
     pub previous: Option<LoggedPlan>,
-    /// The plans made in the interval, oldest first.
+    /// The plans logged between the two observations, oldest first.
     pub new: Vec<LoggedPlan>,
 }
 
 impl LoggedPlans {
-    /// Returns the new plans whose action makes `call`, oldest first. If no new plan does, returns the previous plan,
-    /// provided that its action makes `call`.
+    /// Returns the plans that may have caused the API call `call`, oldest first. Considers `previous` only if no plan
+    /// in `new` makes that call.
     #[must_use]
     pub fn causing_call(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
@@ -73,7 +73,7 @@ impl LoggedPlans {
         self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
     }
 
-    /// Returns the plans that were in effect during the interval: the new ones, or else the previous one.
+    /// Returns the plans in `new`, or the `previous` plan if there are no new ones.
     #[must_use]
     pub fn in_effect(&self) -> &[LoggedPlan] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
@@ -128,19 +128,17 @@ impl Visit for LoggedPlan {
         }
     }
 
-    /// Skips the message and the whole plan, which is expensive to format.
+    /// Ignores `Debug` fields (the log message and the full plan), because the plan is expensive to format.
     fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
 }
 
 #[cfg(test)]
 impl LoggedPlan {
-    /// Builds a test plan with an action, for the cluster `demo`.
     pub(crate) fn with_action(rule: &str, action: &str) -> Self {
         let (rule, action) = (Some(rule.to_owned()), Some(action.to_owned()));
         Self { cluster: "demo".to_owned(), rule, action, waiting: None }
     }
 
-    /// Builds a test plan with a waiting reason, for the cluster `demo`.
     pub(crate) fn with_waiting_reason(rule: &str, reason: &str) -> Self {
         Self { action: None, waiting: Some(reason.to_owned()), ..Self::with_action(rule, "") }
     }

@@ -32,7 +32,7 @@ pub enum RunEvent {
     Marked(Marker),
     Ended(StepReport),
     Episode(Box<Episode>),
-    /// A soak reporting period ended.
+    /// A soak run reports its periodic statistics.
     Turned(SoakProgress),
 }
 

@@ -10,15 +10,15 @@ use simulator::kubernetes::api::ChurnCount;
 
 use crate::report::{AdapterNotes, SimulationCost, UntestedFault, Verdict};
 
-/// The runner's results. The caller adds the run parameters to build a report.
+/// The results of executing a scenario. Together with the run parameters, they make up a report.
 #[derive(Clone, Debug)]
 pub struct RunOutcome {
     pub verdict: Verdict,
     /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
-    /// What was still missing, if the run ended because an expectation timed out.
+    /// The unmet part of the expectation that timed out, if a timeout ended the run.
     pub unmet: Option<String>,
-    /// Whether a signal ended the run. Its verdict is then a crash, although nothing failed.
+    /// Whether a signal interrupted the run. The verdict is then `Crash`, even if no check failed.
     pub interrupted: bool,
     pub traffic: Option<HistorySummary>,
     /// The client histories in order, if the request asked for them.
@@ -32,7 +32,7 @@ pub struct RunOutcome {
     pub situations: BTreeMap<String, u64>,
     /// How often each object was created and deleted. Empty if the world does not track this.
     pub object_counts: BTreeMap<String, ChurnCount>,
-    /// Faults that tested nothing. Empty if the run ended early.
+    /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
     pub untested: Vec<UntestedFault>,
     /// Duration on the world's clock, which is virtual in simulation.
     pub took: Duration,

@@ -48,10 +48,9 @@ pub struct RunRequest {
     pub planted: Option<&'static PlantedBug>,
     /// A soak run that continues on the same cluster after the scenario's last step.
     pub soak: Option<SoakConfig>,
-    /// The adapter through which to drive the operator, if it is tested as a third-party operator.
+    /// The adapter that describes a third-party operator, or `None` to test this project's operator directly.
     pub adapter: Option<Arc<Adapter>>,
-    /// Whether to stop shortly after the first invariant violation. The remainder is slow and cannot change the
-    /// verdict.
+    /// Whether to stop shortly after the first invariant violation, since later steps cannot change the verdict.
     pub ends_when_broken: bool,
 }
 
@@ -77,9 +76,9 @@ impl RunRequest {
 pub struct SoakConfig {
     /// Total duration, on the world's clock.
     pub lasting: Duration,
-    /// Minimum interval between the starts of two episodes.
+    /// Minimum interval between the starts of two episodes (generated steps).
     pub episode: Duration,
-    /// The time unit of the scenario's traffic rates: they count requests per this period instead of per second.
+    /// The unit of the traffic rates: with one minute, a rate of 5 means five requests per minute.
     pub per: Duration,
     pub report_every: Duration,
     pub episodes: Arc<dyn EpisodeGenerator>,

@@ -21,7 +21,7 @@ pub struct ClusterSnapshot {
     pub conditions: Vec<Condition>,
     /// Number of operator writes since the previous snapshot, by call name.
     pub writes: BTreeMap<String, u64>,
-    /// The operator's plans since the previous snapshot. Empty if the operator runs on another thread.
+    /// The reconcile plans logged since the previous snapshot. Empty if the operator runs on another thread.
     pub plans: LoggedPlans,
     /// The operator's calls since the previous snapshot that can destroy data, such as `DELETE pods demo-1`.
     pub destructive_calls: Vec<String>,

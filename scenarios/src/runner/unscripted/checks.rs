@@ -1,4 +1,4 @@
-//! The expectations that end an unscripted scenario; see [`Oracle`].
+//! Checks the final expectations of an unscripted (randomly generated) scenario; see [`Oracle`].
 
 use std::time::Duration;
 
@@ -22,11 +22,10 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long an expectation must report `DeadEnd` before the run accepts that outcome. The operator offers a recovery
-/// only one minute after quorum loss.
+/// How long polling must keep returning [`PollResult::DeadEnd`] before the expectation is skipped as impossible. This
+/// must exceed the minute that the operator waits after quorum loss before it recommends a recovery.
 const DEAD_END_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Reasons of the `Degraded` condition that indicate a lost quorum.
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
 enum PollResult {
@@ -171,8 +170,8 @@ impl ScenarioRun<'_> {
 
     /// Returns why the simulated user cannot recover from the members' volumes, or `None` if recovery is possible.
     ///
-    /// Recovery is impossible if no volume has data. It is also impossible if only learners have data and the status
-    /// advises restoring a database file that one of them really holds, because simulated volumes have no such file.
+    /// Recovery is impossible if no volume has data. It is also impossible if the status recommends restoring a
+    /// learner's database file and no voter has data, because the simulator cannot restore from such a file.
     fn why_unrecoverable(
         &self,
         observed: &Observation,
@@ -300,7 +299,6 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Returns the etcd `(major, minor)` versions in the spec and in the status.
 fn spec_and_status_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
     let minor = |part: &str| object[part]["version"].as_str().and_then(parse_major_minor);
     minor("spec").zip(minor("status"))
@@ -318,7 +316,7 @@ fn awaits_impossible_backup(object: &Value) -> bool {
         && spec_and_status_versions(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Describes a stuck operator by its condition reason, so that runs with the same cause are grouped together.
+/// Returns `Waiting` with only the condition reason, so that failures with the same cause have the same message.
 fn stuck_poll_result(resource: &ObservedCluster) -> PollResult {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

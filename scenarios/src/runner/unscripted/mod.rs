@@ -1,8 +1,8 @@
 //! Runs unscripted scenarios: actions may overlap in any way, and the [oracles](crate::oracles) check the result.
 //!
-//! An action that is impossible in the current state is skipped. Clients keep running through quorum loss. Their
-//! history ends only when the user makes a request that may lose writes, and a new one starts when that request is
-//! closed. The ledger client covers the time in between.
+//! An action that is impossible in the current state is skipped. The client workload keeps running through quorum loss.
+//! It pauses only during user requests that may lose writes, such as a restore, and then starts a new history. A
+//! separate client that never pauses (see `oracles::ledger`) detects the writes lost in between.
 
 mod checks;
 mod requests;
@@ -86,7 +86,6 @@ impl ScenarioRun<'_> {
         Ok(error.is_none())
     }
 
-    /// Passes an observation to the oracles, and returns the violations that they find.
     pub(super) async fn check_oracles(
         &mut self,
         observed: &Observation,
@@ -144,7 +143,6 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Whether a status condition currently recommends `command`.
     fn is_advised(&self, command: &Advice) -> bool {
         let resource = self.last.iter().flat_map(|observed| &observed.resource);
         resource.flat_map(advice::recommended_commands).any(|it| it == *command)

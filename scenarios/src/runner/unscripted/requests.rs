@@ -135,15 +135,15 @@ impl ScenarioRun<'_> {
         Ok(self.requested_min_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// Returns `revision` as the minimum that a restore must preserve. Returns `None` if the cluster has had a quorum
-    /// recovery, which makes revisions ambiguous.
+    /// Returns `revision` as the minimum that a restore must preserve. Returns `None` after a quorum recovery, because
+    /// etcd then reuses the revision numbers of lost writes.
     fn requested_min_revision(&self, revision: Option<i64>) -> Option<MinRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinRevision { revision, because: "the user asked for revision" })
     }
 
-    /// Returns the revision that the volumes of cluster `uid` must hold: that of the last acknowledged write. Returns
-    /// `None` if another cluster served last or the volumes are damaged.
+    /// Returns the revision of the last acknowledged write, which the volumes of cluster `uid` must hold. Returns
+    /// `None` if `uid` is not the most recent cluster or its data is damaged.
     fn volume_min_revision(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;

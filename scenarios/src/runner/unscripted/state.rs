@@ -14,15 +14,15 @@ use crate::oracles::{
     spec::SpecOracle,
 };
 
-/// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
+/// The cluster counts as serving if its last acknowledged write was sent less than this long ago.
 const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
 
-/// How long the operator may still start a restore after it reports `RestorePending`, as documented.
+/// The documented time for which the operator may still start a restore after it reports `RestorePending`.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
 pub(in crate::runner) struct OracleState {
-    /// `None` until the user creates a cluster.
+    /// The record of writes that detects data loss; `None` until the user creates a cluster.
     pub(super) ledger: Option<Arc<Mutex<Ledger>>>,
     pub(super) requests: RecoveryRequests,
     pub(super) spec: SpecOracle,
@@ -38,16 +38,16 @@ pub(in crate::runner) struct OracleState {
     pub(super) is_restore_possible: bool,
     /// The time from which a restore that is still `RestorePending` counts as rejected.
     restore_deadline: Option<Duration>,
-    /// The newest etcd minor version that any member has run. Older versions cannot read its backups.
+    /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore its backups.
     pub(super) newest_release: Option<(u16, u16)>,
-    /// Whether to skip the remaining expectations, because the cluster is in a dead end that the run has accepted.
+    /// Whether to skip the remaining expectations, because the cluster is stuck through no fault of the operator.
     pub(super) is_finished: bool,
     /// The API server rejected the last attempt to create the cluster, after a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
 }
 
 impl OracleState {
-    /// When the ledger client sent its last acknowledged write.
+    /// Returns the send time of the last acknowledged write in the [`Ledger`].
     pub(super) fn last_write_time(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
@@ -57,7 +57,7 @@ impl OracleState {
         self.requests.clear_min_revisions();
     }
 
-    /// Whether the ledger client's writes are being acknowledged.
+    /// Whether the cluster has acknowledged a write within [`RECENT_WRITE_PERIOD`].
     pub(super) fn is_serving(&self, now: Duration) -> bool {
         self.last_write_time().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
     }
@@ -123,8 +123,8 @@ impl OracleState {
     }
 }
 
-/// Reads the cluster's UID, cluster ID and recovery count from `object`. If the UID is the same as in `before` but
-/// another value has changed, records `now` as the time of the change.
+/// Reads the [`DataLineage`] from the EtcdCluster `object`. If the same EtcdCluster had another cluster ID or recovery
+/// count in `before`, the new lineage starts at `now`.
 fn lineage_from_status(
     object: &Value,
     before: &DataLineage,

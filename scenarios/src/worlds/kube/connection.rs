@@ -13,7 +13,6 @@ use tempfile::NamedTempFile;
 
 use super::{KubeOptions, kube_setup_error};
 
-/// Time allowed for opening a connection to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A Kubernetes client, with the configuration and options that it was built from.
@@ -24,7 +23,6 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Loads the kubeconfig and creates a client.
     pub(crate) async fn open(options: &KubeOptions) -> Result<Self, WorldSetupError> {
         let config = load_config(options).await;
         let mut config = config.map_err(|error| {

@@ -19,10 +19,10 @@ use chaos::{
 use serde::{Deserialize, Serialize};
 use tokio::{process::Command, time::timeout};
 
-/// The timeout for one host command. It is longer than a node takes to start.
+/// Timeout for one host command. It must allow for powering on a node.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The name of a command in the `--commands` file. Every command gets all the environment variables that have a value.
+/// A command in the `--commands` file. Each receives those of `$POD`, `$NODE` and the other variables that are known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HostCommand {
@@ -79,7 +79,6 @@ impl HostCommand {
 #[serde(transparent)]
 pub struct HostCommandTable(BTreeMap<HostCommand, String>);
 
-/// The environment variables passed to a host command.
 pub(crate) type CommandEnv = Vec<(&'static str, String)>;
 
 impl HostCommandTable {

@@ -19,7 +19,6 @@ use tokio::time::{sleep, timeout};
 
 use super::kube_setup_error;
 
-/// How long to wait for Kubernetes to delete everything that the run created.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The namespace in which a scenario runs, either created for the run or given by the user.

@@ -39,7 +39,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConnectionTimeouts {
-    /// The connection timeout. A pod on a lost node never responds.
+    /// Timeout for opening a connection. It is needed because a pod on a lost node never responds.
     pub(crate) connect: Duration,
     /// The interval between HTTP/2 keep-alive pings, and the timeout for their replies.
     pub(crate) keep_alive: Duration,
@@ -48,14 +48,12 @@ pub(crate) struct ConnectionTimeouts {
 const CLIENT_TIMEOUTS: ConnectionTimeouts =
     ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: Duration::from_secs(3) };
 
-/// Whether pods are reached directly by IP or through `kubectl port-forward`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PodAccessMode {
     Direct,
     Forward,
 }
 
-/// Opens connections to the pods and Services of one namespace.
 pub(crate) struct PodDialer {
     pods: Store<Pod>,
     slices: Store<EndpointSlice>,
@@ -96,7 +94,6 @@ impl PodDialer {
         pods.iter().filter_map(|pod| Some((pod.metadata.uid.clone()?, address(pod)?))).collect()
     }
 
-    /// Returns the sorted node names.
     pub(crate) fn node_names(&self) -> Vec<String> {
         let nodes = self.nodes.state();
         let mut names: Vec<String> =
@@ -105,7 +102,6 @@ impl PodDialer {
         names
     }
 
-    /// Returns the name of the first control plane node, if the cluster lists one.
     pub(crate) fn control_plane_node(&self) -> Option<String> {
         const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
         let nodes = self.nodes.state();
@@ -225,7 +221,7 @@ async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     }
 }
 
-/// Whether `pod` serves `/metrics`. That port is plain HTTP, so this also detects members that require client TLS.
+/// Whether `pod` serves `/metrics`. The metrics port is plain HTTP, so this works even if clients need TLS.
 async fn serves_metrics(pod: SocketAddr) -> bool {
     let page = TcpDial.page(&pod.ip().to_string(), METRICS_PORT, "/metrics");
     page.await.is_ok()

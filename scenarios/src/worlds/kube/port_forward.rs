@@ -20,12 +20,10 @@ use tokio::{
     time::timeout,
 };
 
-/// How long to wait for kubectl to print its listening address.
 const KUBECTL_START_TIMEOUT: Duration = Duration::from_secs(10);
 
 type PendingForward = Shared<BoxFuture<'static, Result<Arc<PortForward>, String>>>;
 
-/// Starts `kubectl port-forward` processes on demand and reuses the running ones.
 pub(super) struct PortForwarder {
     /// The kubectl arguments that precede the pod name.
     arguments: Vec<String>,

@@ -24,7 +24,6 @@ const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
 
-/// Fails if the cluster lacks the setup that the scenario requires.
 pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), WorldSetupError> {
     if let Some(what) = add_on_sentences(setup.installed).first() {
         return Err(WorldSetupError(format!(
@@ -54,7 +53,7 @@ pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), 
     }
 }
 
-/// Returns the scenario text of the first requirement that the cluster does not meet.
+/// Returns the first requirement that the cluster does not meet, as it is written in scenario files.
 fn first_unmet_requirement(
     places: ClusterTopology,
     nodes: &[Node],

@@ -44,7 +44,7 @@ use crate::{
     worlds::failed_to,
 };
 
-/// The time that an interrupted run gets to finish. It may be stuck on a frozen API server.
+/// Time that an interrupted run gets to finish. The limit is needed because a frozen API server can block it.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Runs a scenario on a real Kubernetes cluster.

@@ -19,7 +19,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The timeout for one sample. With slower responses, the status and the pods would describe different points in time.
+/// Timeout for one sample. In a slower sample, the status and the pod list would be too far apart to compare.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.
@@ -30,7 +30,6 @@ pub(crate) struct StatusSampler {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SamplingResults {
-    /// The number of samples that were checked.
     pub(crate) samples: u64,
     /// The number of samples that failed or timed out.
     pub(crate) unanswered: u64,

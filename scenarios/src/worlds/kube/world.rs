@@ -55,7 +55,6 @@ pub(crate) struct KubeWorld {
     pub(crate) clock: Clock,
     /// The user's background tasks, which are aborted when the run ends.
     pub(crate) tasks: Mutex<JoinSet<()>>,
-    /// Whether a signal has asked the run to stop.
     pub(crate) interrupted: Arc<AtomicBool>,
 }
 
@@ -98,7 +97,6 @@ impl KubeWorld {
         Ok(env)
     }
 
-    /// Returns the variables that every host command receives.
     fn base_command_env(&self) -> CommandEnv {
         let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
@@ -108,8 +106,8 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the IPs to cut off from the member at `own` in a partition: those of the other pods in the namespace,
-    /// the operator and this machine.
+    /// Returns the IPs to partition from the member at `own`: other pods in the namespace, the operator and this
+    /// machine.
     fn partition_peers(&self, own: IpAddr) -> Vec<IpAddr> {
         let addresses = self.dialer.pod_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();

@@ -7,7 +7,6 @@ use std::{
 
 use nix::mount::{MsFlags, mount};
 
-/// A host file or directory that is bind-mounted into a container.
 #[derive(Debug)]
 pub(super) struct BindMount {
     pub(super) source: PathBuf,

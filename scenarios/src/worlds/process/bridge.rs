@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, UdpSocket};
 
 use super::{address::CLUSTER_DNS, dns, network};
 
-/// Creates bridges between network namespaces and the simulated network.
+/// Connects Linux network namespaces to the simulated network.
 #[derive(Clone)]
 pub(super) struct SimNetworkBridge {
     pub(super) net: Arc<dyn Net>,

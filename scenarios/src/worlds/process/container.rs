@@ -27,7 +27,6 @@ use parking_lot::Mutex;
 
 use super::{bind::BindMount, image};
 
-/// Maximum number of output lines kept per process.
 const MAX_LOG_LINES: usize = 10_000;
 
 #[derive(Debug)]
@@ -48,7 +47,7 @@ pub(super) struct Process(Arc<Mutex<ProcessState>>);
 
 #[derive(Debug)]
 struct ProcessState {
-    /// `None` once the process has been reaped.
+    /// The process ID, or `None` once the process has been reaped.
     pid: Option<Pid>,
     lines: VecDeque<String>,
 }
@@ -84,7 +83,6 @@ impl ContainerSpec {
     }
 }
 
-/// Guard that kills the process when dropped.
 pub(super) struct KillOnDrop(pub(super) Process);
 
 impl Drop for KillOnDrop {
@@ -147,7 +145,6 @@ impl Process {
         }
     }
 
-    /// Sends a signal, if the process has not ended yet.
     pub(super) fn signal(&self, signal: Signal) {
         if let Some(pid) = self.0.lock().pid {
             // The process may already be a zombie, which is harmless.
@@ -168,7 +165,6 @@ impl Process {
         self.0.lock().pid.is_some()
     }
 
-    /// The last lines of output, oldest first.
     pub(super) fn log_lines(&self) -> Vec<String> {
         self.0.lock().lines.iter().cloned().collect()
     }

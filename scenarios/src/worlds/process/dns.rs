@@ -37,7 +37,6 @@ impl fmt::Debug for DnsServer {
 }
 
 impl DnsServer {
-    /// Starts a server thread on each address.
     pub(super) fn serve(addresses: &[Ipv4Addr]) -> io::Result<Self> {
         let names = Arc::default();
         for address in addresses {

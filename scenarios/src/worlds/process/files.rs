@@ -29,7 +29,6 @@ pub(super) fn replace_contents(folder: &Path, files: &BTreeMap<String, Vec<u8>>)
     old.map_or(Ok(()), |old| fs::remove_dir_all(folder.join(old)))
 }
 
-/// Returns the name of the next content directory: `..1`, `..2`, and so on.
 fn next_data_dir(old: Option<&Path>) -> PathBuf {
     let number = old
         .and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok())
@@ -37,7 +36,6 @@ fn next_data_dir(old: Option<&Path>) -> PathBuf {
     PathBuf::from(format!("..{}", number + 1))
 }
 
-/// Creates symlinks for new files and removes those of deleted files.
 fn sync_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     for name in files.keys() {
         let link = folder.join(name);
@@ -54,7 +52,7 @@ fn sync_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result
     Ok(())
 }
 
-/// Whether `name` is a bookkeeping entry. ConfigMap keys cannot start with `..`.
+/// Whether `name` is one of the kubelet's own entries, such as `..data`. ConfigMap keys cannot start with `..`.
 fn is_kubelet_entry(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b"..")
 }

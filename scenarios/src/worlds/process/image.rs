@@ -25,7 +25,6 @@ pub(super) const DEFAULT_ENV: [(&str, &str); 2] = [
     ("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt"),
 ];
 
-/// Host devices that are mounted into every container.
 const HOST_DEVICES: [&str; 4] = ["/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"];
 
 const IMAGE_DIRS: [&str; 4] = ["tmp", "var/etcd", "var/lib/etcd", "etc"];
@@ -39,7 +38,6 @@ const IMAGE_FILES: [(&str, &str); 3] = [
     ("etc/nsswitch.conf", "hosts: files dns\n"),
 ];
 
-/// The etcd images that can be pulled, one per available executable.
 #[derive(Debug)]
 pub(super) struct ImageRegistry(Vec<EtcdBinary>);
 

@@ -3,7 +3,6 @@
 
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
-/// Host directories that hold shared libraries and the dynamic loader.
 const LIBRARY_DIRS: [&str; 5] = ["/lib", "/lib32", "/lib64", "/usr/lib", "/usr/lib64"];
 
 /// ELF program header type that names the dynamic loader.

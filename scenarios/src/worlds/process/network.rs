@@ -20,7 +20,6 @@ use rtnetlink::{
 
 use super::address::{CLUSTER_DNS, GATEWAY};
 
-/// Interface index of loopback in every network namespace.
 const LOOPBACK_INDEX: u32 = 1;
 
 #[derive(Debug)]

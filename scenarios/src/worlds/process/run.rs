@@ -62,7 +62,6 @@ pub fn run(
     })
 }
 
-/// The maximum number of trace lines kept in memory.
 const MAX_TRACE_LINES: usize = 1_000_000;
 
 /// Starts a world in `sandbox`, which can hold only one at a time. Its etcd containers run `program`.

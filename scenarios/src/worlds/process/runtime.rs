@@ -43,7 +43,6 @@ pub struct ProcessRuntime {
     executor: Handle,
 }
 
-/// All existing pods, with their IP and ID allocators.
 pub(super) struct PodRegistry {
     disk: PathBuf,
     by_uid: BTreeMap<String, Pod>,
@@ -266,7 +265,6 @@ impl PodRegistry {
         pods.find(|pod| pod.sandbox.namespace == namespace && pod.sandbox.name == name)
     }
 
-    /// Returns the host directory of a persistent volume.
     pub(super) fn volume_dir(&self, volume: &str) -> PathBuf {
         self.disk.join("volumes").join(volume)
     }

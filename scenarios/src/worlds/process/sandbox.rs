@@ -22,11 +22,10 @@ use simulator::net::Resolve;
 
 use super::{address::CLUSTER_DNS, dns::DnsServer, network, permission::SandboxError};
 
-/// Environment variable that passes the supervisor's PID to the sandboxed process.
 pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 
-/// Mount point of the run's private tmpfs. It is an existing directory, because a killed run could not remove one that
-/// it had created. `/sys/bus` exists on every Linux system, and no run reads or writes it.
+/// Mount point of the run's private tmpfs. A killed run could not remove a directory of its own, so an existing one is
+/// used: `/sys/bus` exists on every Linux system, and no run needs its contents.
 const TMPFS_MOUNT_POINT: &str = "/sys/bus";
 
 /// Proof that this process runs in its own namespaces. Only [`enter_sandbox`](super::enter_sandbox) creates one.

@@ -159,8 +159,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
         .spawn()
 }
 
-/// Converts `status` to a shell-style exit code. For a killed process, that is 128 plus the `forwarded` signal if there
-/// is one (even if `SIGKILL` ended the process), otherwise 128 plus the signal that killed it.
+/// Converts `status` to a shell-style exit code: 128 plus the signal number for a killed process. The `forwarded`
+/// signal takes precedence over the `SIGKILL` that may have followed it.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

@@ -80,7 +80,6 @@ impl InProcessOperator {
         self.0.kill();
     }
 
-    /// Starts or restarts the operator.
     pub(super) fn launch(&self) -> std::io::Result<()> {
         OperatorRuntime::launch(&self.0)
     }
@@ -151,7 +150,7 @@ impl OperatorRuntime {
     }
 }
 
-/// Kills the operator at an intercepted call, and restarts it after [`RESTART_DELAY`].
+/// Kills the operator when a fault triggers on one of its API calls, and restarts it after [`RESTART_DELAY`].
 fn kill_and_schedule_restart(operator: &Weak<OperatorRuntime>) {
     let Some(alive) = operator.upgrade() else { return };
     alive.kill();

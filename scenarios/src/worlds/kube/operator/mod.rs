@@ -27,10 +27,8 @@ use tokio::time::{Duration, sleep, timeout};
 use super::{OperatorChoice, connection::Connection, kube_setup_error, pod_dialer::PodDialer};
 use crate::worlds::failed_to;
 
-/// The delay before a killed local operator is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// How long to wait for a new CRD to become `Established`.
 const CRD_ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) enum Operator {
@@ -71,7 +69,6 @@ impl Operator {
         }
     }
 
-    /// Describes the operator for reports.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Deployed(operator) => operator.describe(),
@@ -92,7 +89,6 @@ impl Operator {
         }
     }
 
-    /// Stops the operator until [`Operator::start`] is called.
     pub(crate) async fn stop(&self) -> WorldResult {
         match self {
             Self::Deployed(operator) => return operator.scale(false).await,
@@ -102,7 +98,6 @@ impl Operator {
         Ok(())
     }
 
-    /// Restarts the operator after [`Operator::stop`].
     pub(crate) async fn start(&self) -> WorldResult {
         let started = match self {
             Self::Deployed(operator) => return operator.scale(true).await,
@@ -139,7 +134,6 @@ impl Operator {
         }
     }
 
-    /// Whether the in-process operator has been killed and not yet restarted.
     pub(crate) fn is_dead(&self) -> bool {
         matches!(self, Self::InProcess(operator) if operator.is_dead())
     }

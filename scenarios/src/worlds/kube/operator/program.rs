@@ -61,7 +61,6 @@ impl OperatorProcess {
         }
     }
 
-    /// Starts or restarts the operator process.
     pub(in crate::worlds::kube) fn launch(&self) -> std::io::Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let child = Command::new(&self.path)
