@@ -25,7 +25,7 @@ use crate::{
 const MEMBERS_PER_NODE: usize = 60;
 /// The number of IP addresses needed besides those of members and nodes. The API server, the operator and the user need
 /// addresses too. The rest are spares, because a released address is not reused immediately.
-const EXTRA_ADDRESSES: usize = 16;
+const EXTRA_IP_COUNT: usize = 16;
 
 /// The size and duration of an idle benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
@@ -68,7 +68,7 @@ impl Idle {
     /// Returns simulation options with enough IP addresses for every member and node.
     fn simulation_options(&self) -> SimulationOptions {
         let defaults = SimulationOptions::new(1);
-        let addresses = u16::try_from(self.pod_count() + self.node_count() + EXTRA_ADDRESSES)
+        let addresses = u16::try_from(self.pod_count() + self.node_count() + EXTRA_IP_COUNT)
             .unwrap_or(u16::MAX);
         let net =
             SimNetOptions { addresses: addresses.max(defaults.net.addresses), ..defaults.net };

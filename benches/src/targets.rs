@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The number of generated fault scenarios to run for the throughput measurement.
-const SCENARIO_COUNT: usize = 60;
+const FUZZ_RUN_COUNT: usize = 60;
 
 #[derive(Debug, Serialize)]
 struct TargetResult {
@@ -79,10 +79,10 @@ fn measure_idle_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
 fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
     let kinds = Fault::kinds();
     let all = (1..).map(|seed| (seed, generate::scenario(seed, &kinds)));
-    let (_, core) = run_scenarios(all.clone().take(SCENARIO_COUNT));
-    let runs = SCENARIO_COUNT as f64 * 60.0 / core.as_secs_f64();
+    let (_, core) = run_scenarios(all.clone().take(FUZZ_RUN_COUNT));
+    let runs = FUZZ_RUN_COUNT as f64 * 60.0 / core.as_secs_f64();
     let of_five = all.filter(|(_, scenario)| scenario.cluster.size == 5);
-    let (simulated_five, core_five) = run_scenarios(of_five.take(SCENARIO_COUNT / 3));
+    let (simulated_five, core_five) = run_scenarios(of_five.take(FUZZ_RUN_COUNT / 3));
     Ok(vec![
         TargetResult::at_least(
             "simulated seconds per CPU second, 5 members, all faults",

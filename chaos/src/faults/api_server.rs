@@ -47,7 +47,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the API server for <duration>",
         cause: "an overloaded control plane: every response takes 2 s longer",
-        begin: |it| ready_future(intercept(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
+        begin: |it| ready_future(inject_rule(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
@@ -56,7 +56,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
-            ready_future(intercept(it, move |_, _| Some(Late(delay))))
+            ready_future(inject_rule(it, move |_, _| Some(Late(delay))))
         },
         ..API_SERVER_DEFAULTS
     },
@@ -73,7 +73,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("let the API server refuse some writes for <duration>"),
         cause: "one of two API servers cannot write: every second write of the operator is rejected",
         begin: |it| {
-            ready_future(intercept(it, |call, odd| {
+            ready_future(inject_rule(it, |call, odd| {
                 (odd && call.writes).then(|| outage_response(Outage::Storage))
             }))
         },
@@ -93,7 +93,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("let the API server see conflicts for <duration>"),
         cause: "another client writes the same objects: every second write of the operator conflicts",
         begin: |it| {
-            ready_future(intercept(it, |call, odd| {
+            ready_future(inject_rule(it, |call, odd| {
                 let message = "the object has been modified";
                 (odd && call.writes).then(|| reject_call(409, "Conflict", message))
             }))
@@ -105,7 +105,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "API Priority and Fairness under load: every second request of the operator is \
              throttled",
         begin: |it| {
-            ready_future(intercept(it, |_, odd| {
+            ready_future(inject_rule(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
             }))
         },
@@ -117,7 +117,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "a load balancer drops connections: every second write succeeds, but its response \
              is lost",
         begin: |it| {
-            ready_future(intercept(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
+            ready_future(inject_rule(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
         },
         ..API_SERVER_DEFAULTS
     },
@@ -157,7 +157,7 @@ fn outage_response(outage: Outage) -> InterceptDecision {
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
 fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
-    intercept(it, move |call, _| {
+    inject_rule(it, move |call, _| {
         let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
         (call.writes && !is_spared).then(|| outage_response(outage))
     })?;
@@ -168,7 +168,7 @@ fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
     Ok(())
 }
 
-fn intercept(
+fn inject_rule(
     it: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {

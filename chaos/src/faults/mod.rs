@@ -115,12 +115,12 @@ impl FaultDefinition {
     /// Returns the name used in reports: the fault's scenario text, as first worded, without target and duration.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.original_words().replace("its <nth> <call>", "a call");
+        let name = self.original_syntax().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
 
-    fn original_words(&self) -> &'static str {
+    fn original_syntax(&self) -> &'static str {
         self.older_words.unwrap_or(self.words)
     }
 
@@ -290,7 +290,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
         let words =
-            if f.alternate() { self.definition.original_words() } else { self.definition.words };
+            if f.alternate() { self.definition.original_syntax() } else { self.definition.words };
         let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());

@@ -20,7 +20,7 @@ use crate::{
 };
 
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
-const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
+const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// Earlier revisions of `etcdcluster-crd.yaml`, each with the fields that the API server prunes under it. A revision
 /// also lacks the fields of all later entries. Fields that a revision preserves as unknown are not listed.
@@ -156,7 +156,7 @@ fn downgrade_schema(schema: &mut Value, revision: u32) {
             if child["type"] == "array" { child.get_mut("items") } else { Some(child) }
         });
         if let Some(parent) = parent.and_then(Value::as_object_mut) {
-            parent.remove(PRESERVE_UNKNOWN);
+            parent.remove(PRESERVE_UNKNOWN_FIELDS_KEY);
             // Only a field that preserves unknown fields may omit its type.
             parent.insert("type".to_owned(), json!("object"));
             parent.get_mut("properties").and_then(Value::as_object_mut).map(|it| it.remove(name));
@@ -218,14 +218,14 @@ mod tests {
             assert!(current.pointer(&pointer).is_some(), "{field}");
             assert!(oldest.pointer(&pointer).is_none(), "{field}");
         }
-        assert!(oldest["properties"]["spec"].get(PRESERVE_UNKNOWN).is_none());
+        assert!(oldest["properties"]["spec"].get(PRESERVE_UNKNOWN_FIELDS_KEY).is_none());
     }
 
     fn is_structural(schema: &Value) -> bool {
         let mut children = schema["properties"].as_object().into_iter().flat_map(|it| it.values());
         let is_untyped = |key| schema[key] == true;
         (schema["type"].is_string()
-            || is_untyped(PRESERVE_UNKNOWN)
+            || is_untyped(PRESERVE_UNKNOWN_FIELDS_KEY)
             || is_untyped("x-kubernetes-int-or-string"))
             && children.all(is_structural)
     }

@@ -15,14 +15,14 @@ const GRACE_PERIOD_POINTER: &str = "/spec/template/spec/terminationGracePeriodSe
 const STATEFUL_SET_HASH_POINTER: &str =
     "/spec/template/metadata/annotations/etcd.etcd.io~1template-hash";
 const POD_HASH_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
-const RENDERING_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
+const TEMPLATE_VERSION_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
 
 /// An interceptor that makes an operator instance behave like an older build.
 pub(super) struct OtherBuildInterceptor;
 
 /// Whether the operator is writing an object to the API server or reading it.
 #[derive(Clone, Copy)]
-enum Direction {
+enum ObjectAccess {
     Written,
     Read,
 }
@@ -34,17 +34,17 @@ impl Interceptor for OtherBuildInterceptor {
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let deletes = call.name.starts_with("DELETE ");
-        rewrite_body(call, Direction::Written, body).filter(|_| !deletes)
+        rewrite_body(call, ObjectAccess::Written, body).filter(|_| !deletes)
     }
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        rewrite_body(call, Direction::Read, body)
+        rewrite_body(call, ObjectAccess::Read, body)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let call = call.clone();
         needs_rewrite(&call).then(|| -> WatchRewriter {
-            Box::new(move |line| rewrite_body(&call, Direction::Read, line).map(Vec::from))
+            Box::new(move |line| rewrite_body(&call, ObjectAccess::Read, line).map(Vec::from))
         })
     }
 }
@@ -56,7 +56,7 @@ fn needs_rewrite(call: &OutgoingCall) -> bool {
 }
 
 /// Rewrites the objects in a request or response body. Returns `None` if the body needs no rewriting.
-fn rewrite_body(call: &OutgoingCall, direction: Direction, body: &[u8]) -> Option<Bytes> {
+fn rewrite_body(call: &OutgoingCall, direction: ObjectAccess, body: &[u8]) -> Option<Bytes> {
     if !needs_rewrite(call) {
         return None;
     }
@@ -73,10 +73,10 @@ fn rewrite_body(call: &OutgoingCall, direction: Direction, body: &[u8]) -> Optio
 }
 
 /// Alters the grace period, template hash and rendering number in a written object, and reverts that in a read object.
-fn rewrite_object(object: &mut Value, direction: Direction) {
+fn rewrite_object(object: &mut Value, direction: ObjectAccess) {
     let step = match direction {
-        Direction::Written => 1,
-        Direction::Read => -1,
+        ObjectAccess::Written => 1,
+        ObjectAccess::Read => -1,
     };
     if let Some(grace) = object.pointer_mut(GRACE_PERIOD_POINTER) {
         *grace = json!(grace.as_i64().unwrap_or_default() + step);
@@ -87,7 +87,7 @@ fn rewrite_object(object: &mut Value, direction: Direction) {
             *hash = json!(known.chars().rev().collect::<String>());
         }
     }
-    if let Some(rendering) = object.pointer_mut(RENDERING_POINTER) {
+    if let Some(rendering) = object.pointer_mut(TEMPLATE_VERSION_POINTER) {
         let known = rendering.as_str().and_then(|it| it.parse::<i64>().ok());
         *rendering = json!((known.unwrap_or_default() - step).to_string());
     }

@@ -93,7 +93,7 @@ impl Response {
 
 impl Operation {
     /// Whether the response proves that the operation created a new revision.
-    pub(super) fn created_revision(&self) -> bool {
+    pub(super) fn did_create_revision(&self) -> bool {
         let Response::Ok { found, .. } = &self.response else { return false };
         self.request.written_value().is_some()
             || (self.request == Request::Delete && found.is_some())

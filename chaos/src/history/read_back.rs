@@ -58,16 +58,16 @@ pub async fn read_back(
 ) -> Result<ReadBackReport, ReadBackError> {
     let mut connection = Connection::new(u32::MAX);
     let mut result = ReadBackReport::default();
-    let mut current: BTreeMap<&str, RevisionRead> = BTreeMap::new();
+    let mut current: BTreeMap<&str, ReadOutcome> = BTreeMap::new();
     let all: Vec<(&RecordedPut, i64)> = history.acknowledged().collect();
     for writes in all.chunks(READ_BATCH_SIZE) {
-        if is_batch_present(&mut connection, connector, writes).await {
+        if are_writes_readable(&mut connection, connector, writes).await {
             result.found += writes.len() as u64;
             continue;
         }
         for &(put, revision) in writes {
             let then = read_at(&mut connection, connector, put, revision).await?;
-            let is_compacted = matches!(then, RevisionRead::Compacted);
+            let is_compacted = matches!(then, ReadOutcome::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
                 let now = read_at(&mut connection, connector, put, CURRENT_REVISION).await?;
                 current.insert(&put.key, now);
@@ -80,7 +80,7 @@ pub async fn read_back(
                 Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
                     result.found += 1;
                 }
-                other => result.lost.push(lost_write(put, revision, other)),
+                other => result.lost.push(lost_write_violation(put, revision, other)),
             }
         }
     }
@@ -93,7 +93,7 @@ fn has_put_or_newer(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
 }
 
 /// Whether all the writes are found, using a single transaction. On `false`, the caller reads them one by one.
-async fn is_batch_present(
+async fn are_writes_readable(
     connection: &mut Connection,
     connector: &dyn Connector,
     writes: &[(&RecordedPut, i64)],
@@ -112,7 +112,7 @@ async fn is_batch_present(
     values.eq(writes.iter().map(|(put, _)| Some(put.value.as_bytes())))
 }
 
-fn lost_write(put: &RecordedPut, revision: i64, found: Option<&KeyValue>) -> Violation {
+fn lost_write_violation(put: &RecordedPut, revision: i64, found: Option<&KeyValue>) -> Violation {
     let value = found.map(KeyValue::value);
     let instead =
         value.map_or("nothing".to_owned(), |value| format!("`{}`", String::from_utf8_lossy(value)));
@@ -124,12 +124,12 @@ fn lost_write(put: &RecordedPut, revision: i64, found: Option<&KeyValue>) -> Vio
     Violation { invariant: RULE_NAME, at: put.ended, evidence }
 }
 
-enum RevisionRead {
+enum ReadOutcome {
     Value(Option<KeyValue>),
     Compacted,
 }
 
-impl RevisionRead {
+impl ReadOutcome {
     fn key_value(&self) -> Option<&KeyValue> {
         match self {
             Self::Value(pair) => pair.as_ref(),
@@ -143,20 +143,20 @@ async fn read_at(
     connector: &dyn Connector,
     put: &RecordedPut,
     revision: i64,
-) -> Result<RevisionRead, ReadBackError> {
+) -> Result<ReadOutcome, ReadBackError> {
     let began = Instant::now();
     loop {
         let options = GetOptions::new().with_revision(revision);
         let key = put.key.clone();
         let request = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
         match connection.send_request(connector, request).await {
-            Ok(response) => return Ok(RevisionRead::Value(response.kvs().first().cloned())),
+            Ok(response) => return Ok(ReadOutcome::Value(response.kvs().first().cloned())),
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
-                return Ok(RevisionRead::Compacted);
+                return Ok(ReadOutcome::Compacted);
             }
             // The cluster is behind an acknowledged revision, so the write is lost.
             Err(Error::GRpcStatus(status)) if status.message().contains("future revision") => {
-                return Ok(RevisionRead::Value(None));
+                return Ok(ReadOutcome::Value(None));
             }
             Err(error) if began.elapsed() >= READ_RETRY_TIMEOUT => {
                 let (key, why) = (put.key.clone(), error.to_string());

@@ -60,7 +60,7 @@ fn completed_operations(history: &History) -> Vec<CompletedOperation> {
             what: operation.describe(),
             began: operation.began,
             ended: operation.ended,
-            writes: operation.created_revision(),
+            writes: operation.did_create_revision(),
         })
     });
     answered.collect()

@@ -46,17 +46,17 @@ pub async fn get_cluster(
 
 pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> ClusterWithEndpoint {
     let Some(adapter) = adapter else {
-        return (parse_resource(object), parse_endpoint(&object.data));
+        return (parse_etcd_cluster(object), parse_endpoint(&object.data));
     };
     let named = |pattern: &String| pattern.replace("${name}", &object.name_any());
     let namespace = object.namespace().unwrap_or_default();
     let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
     let secret = adapter.secret.as_ref().map(named);
     let endpoint = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
-    (third_party::parse_with_adapter(adapter, object, parse_resource(object)), Some(endpoint))
+    (third_party::parse_with_adapter(adapter, object, parse_etcd_cluster(object)), Some(endpoint))
 }
 
-fn parse_resource(object: &DynamicObject) -> ObservedCluster {
+fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
     let (metadata, status) = (&object.metadata, &object.data["status"]);
     let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let conditions = parse_conditions(status);
@@ -142,7 +142,7 @@ mod tests {
             "spec": {"size": 3},
         }))
         .expect("an object");
-        let read = parse_resource(&object);
+        let read = parse_etcd_cluster(&object);
         assert_eq!((read.wanted, read.ready, read.observed_generation), (3, 0, None));
     }
 }

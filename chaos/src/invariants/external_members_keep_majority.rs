@@ -14,7 +14,7 @@ use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
 
 /// Suffix of the annotation with which the user approves the removal of external members.
-const REMOVE_MEMBERS_ANNOTATION: &str = "remove-members";
+const REMOVE_MEMBERS_SUFFIX: &str = "remove-members";
 
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
@@ -42,7 +42,7 @@ impl Invariant for ExternalMembersKeepMajority {
             return None;
         }
         let annotations = observed.resource.iter().flat_map(|resource| &resource.annotations);
-        let approvals = annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_ANNOTATION));
+        let approvals = annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_SUFFIX));
         let approvals: Vec<&String> = approvals.map(|(_, value)| value).collect();
         let is_named = |id: &u64| approvals.iter().any(|value| value.contains(&format!("{id:x}")));
         let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {

@@ -141,7 +141,7 @@ impl QuorumIsKept {
         for mut change in std::mem::take(&mut self.pending) {
             if change.followed {
                 change.record_alive(ended);
-                change.record_alive(&self.alive_without_restart(&change.ran, alive));
+                change.record_alive(&self.unrestarted_live_members(&change.ran, alive));
             } else {
                 change.record_alive(alive);
             }
@@ -149,7 +149,7 @@ impl QuorumIsKept {
             let evidence = change.violation_message();
             if evidence.is_some()
                 && now < change.seen + MEMBERSHIP_CHANGE_TIMEOUT
-                && self.has_silent_running_voter(&change)
+                && self.has_unresponsive_running_voter(&change)
             {
                 self.pending.push(change);
             } else {
@@ -181,7 +181,7 @@ impl QuorumIsKept {
     }
 
     /// Returns the members in `alive` that still run in the container instance recorded in `ran`.
-    fn alive_without_restart(
+    fn unrestarted_live_members(
         &self,
         ran: &BTreeSet<(String, ContainerInstance)>,
         alive: &BTreeSet<u64>,
@@ -194,7 +194,7 @@ impl QuorumIsKept {
     }
 
     /// Whether a new voter has not answered although Kubernetes reports its pod as running.
-    fn has_silent_running_voter(&self, change: &VoterChange) -> bool {
+    fn has_unresponsive_running_voter(&self, change: &VoterChange) -> bool {
         let ran = self.ran.keys().filter_map(|(pod, _)| self.names.get(pod));
         let mut silent = ran.filter(|id| !change.alive.contains(id));
         silent.any(|id| change.to.contains(id))

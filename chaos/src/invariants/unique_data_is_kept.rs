@@ -43,14 +43,14 @@ impl Invariant for UniqueDataIsKept {
                 | CallEffect::Disturbs(_) => {}
             }
         }
-        self.record_left_behind(observed);
+        self.record_dropped_members(observed);
         found
     }
 }
 
 impl UniqueDataIsKept {
     /// Moves all members but the survivor from `chosen_from` to `left_behind`, once the survivor is the only voter.
-    fn record_left_behind(&mut self, observed: &Observation) {
+    fn record_dropped_members(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
             let members = std::mem::take(&mut self.chosen_from).into_iter();
@@ -77,7 +77,7 @@ impl UniqueDataIsKept {
                     record.call
                 ));
             }
-            self.was_left_behind(record, *member).then(|| {
+            self.was_dropped_by_recovery(record, *member).then(|| {
                 format!(
                     "{} deletes the volume of {claim} with the data of member {member:x}, which \
                      a quorum recovery left behind",
@@ -87,7 +87,7 @@ impl UniqueDataIsKept {
         })
     }
 
-    fn was_left_behind(&self, record: &DestructiveCall, member: u64) -> bool {
+    fn was_dropped_by_recovery(&self, record: &DestructiveCall, member: u64) -> bool {
         let voters = record.before.voters.as_ref();
         let votes = voters.is_some_and(|voters| voters.contains(&member));
         !votes && (self.left_behind.contains(&member) || self.chosen_from.contains(&member))

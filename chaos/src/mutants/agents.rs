@@ -99,7 +99,7 @@ impl StoreHook for EmptyListing {
 }
 
 /// Simulated duration of a snapshot upload.
-const UPLOAD_DELAY: Duration = Duration::from_secs(2);
+const SNAPSHOT_UPLOAD_DELAY: Duration = Duration::from_secs(2);
 
 /// Store hook that buffers each snapshot until its manifest has been written.
 #[derive(Debug, Default)]
@@ -112,7 +112,7 @@ impl DelaySnapshotUpload {
         let snapshot = Path::from(manifest.as_ref().replace(".json", ".db"));
         let Ok(held) = self.held.get(&snapshot).await else { return Ok(()) };
         let bytes = held.bytes().await?;
-        sleep(UPLOAD_DELAY).await;
+        sleep(SNAPSHOT_UPLOAD_DELAY).await;
         volume.put(&snapshot, bytes.into()).await?;
         self.held.delete(&snapshot).await
     }

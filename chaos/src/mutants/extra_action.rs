@@ -133,7 +133,7 @@ async fn perform_action(
             clusters.patch(name(&seen.cluster), &params, &patch).await.ok().map(drop)
         }
         ExtraAction::BackUpFor(what) => {
-            create_late_backup(kube, namespace, &seen.cluster, what).await
+            create_or_annotate_backup(kube, namespace, &seen.cluster, what).await
         }
         ExtraAction::MakeAnew => recreate_cluster(kube, namespace, &seen.cluster).await,
     }
@@ -196,7 +196,7 @@ fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn create_late_backup(
+async fn create_or_annotate_backup(
     kube: Client,
     namespace: &str,
     cluster: &Value,

@@ -65,7 +65,7 @@ pub(super) fn delete_unready_member_pvc(seen: &ObservedObjects) -> Option<ExtraA
     (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(name(&claim).to_owned()))
 }
 
-pub(super) fn remove_before_adding(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn remove_before_replacing(seen: &ObservedObjects) -> Option<ExtraAction> {
     Some(ExtraAction::RemoveMember(name(pod_with_terminating_pvc(seen)?).to_owned()))
 }
 
@@ -160,7 +160,7 @@ pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAc
 }
 
 /// Returns `status.members`, including external members, if `status.guest` is true. Otherwise returns nothing.
-fn guest_status_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
+fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
@@ -168,16 +168,16 @@ fn guest_status_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> 
 
 /// Promotes any healthy learner while the EtcdCluster is a guest in an external etcd cluster.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut learners = guest_status_members(seen).filter(|it| it["learner"] == true);
+    let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(ExtraAction::Promote(ready.to_owned()))
 }
 
 /// Removes an external member as soon as one managed member is a healthy voter.
 pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut ours = guest_status_members(seen).filter(|it| it["endpoints"].is_null());
+    let mut ours = joined_cluster_members(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
-    let mut hosts = guest_status_members(seen).filter(|it| it["endpoints"].is_array());
+    let mut hosts = joined_cluster_members(seen).filter(|it| it["endpoints"].is_array());
     Some(ExtraAction::RemoveMember(hosts.next()?["name"].as_str()?.to_owned()))
 }
 

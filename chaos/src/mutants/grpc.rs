@@ -3,12 +3,12 @@
 use bytes::Bytes;
 
 /// Length of the frame header: one compression flag byte and a four-byte message length.
-const HEADER_LEN: usize = 5;
+const FRAME_HEADER_BYTES: usize = 5;
 
 /// Applies `change` to the message in `body`. Returns `None` unless `body` is exactly one uncompressed frame.
 pub(super) fn rewrite_message(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> Option<Bytes> {
-    let message = body.get(HEADER_LEN..)?;
-    let length = u32::from_be_bytes(body.get(1..HEADER_LEN)?.try_into().ok()?);
+    let message = body.get(FRAME_HEADER_BYTES..)?;
+    let length = u32::from_be_bytes(body.get(1..FRAME_HEADER_BYTES)?.try_into().ok()?);
     if body[0] != 0 || message.len() != usize::try_from(length).ok()? {
         return None;
     }

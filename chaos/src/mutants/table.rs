@@ -66,7 +66,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
                 let lines = file.lines().map(|line| match line.split_once(": ") {
-                    Some(("data-dir", dir)) => format!("data-dir: {}", fixed_data_dir(dir)),
+                    Some(("data-dir", dir)) => format!("data-dir: {}", shared_data_dir(dir)),
                     _ => line.to_owned(),
                 });
                 lines.collect::<Vec<_>>().join("\n")
@@ -298,7 +298,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "remove-before-add",
         story: "removes a healthy member whose PVC is terminating before adding its replacement",
         calls: NO_CALLS,
-        how: Besides(extra_action_rules::remove_before_adding),
+        how: Besides(extra_action_rules::remove_before_replacing),
     },
     PlantedBug {
         name: "restart-into-nothing",
@@ -436,7 +436,7 @@ fn drop_last_member(file: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn fixed_data_dir(dir: &str) -> String {
+fn shared_data_dir(dir: &str) -> String {
     let parent = dir.rsplit_once('/').map_or(dir, |(parent, _)| parent);
     format!("{parent}/data")
 }

@@ -23,7 +23,7 @@ impl<'a> CallTarget<'a> {
     }
 
     /// Returns the objects that `call` targets. This is the object named in its path or, if the path names a
-    /// collection, the objects in `selected` (see [`deleted_collection`]).
+    /// collection, the objects in `selected` (see [`collection_targets`]).
     pub(super) fn all_from_call(call: &'a OutgoingCall, selected: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::parse_path(call) {
             Some(target) if target.name.is_empty() => {
@@ -53,7 +53,7 @@ impl<'a> CallTarget<'a> {
 }
 
 /// Returns the objects that a collection deletion selects. Empty for other calls.
-pub(super) fn deleted_collection(api: &ApiServer, call: &OutgoingCall) -> Vec<Arc<Value>> {
+pub(super) fn collection_targets(api: &ApiServer, call: &OutgoingCall) -> Vec<Arc<Value>> {
     let deletes = call.name.starts_with("DELETE ");
     deletes.then(|| api.collection_delete_targets(&call.path)).flatten().unwrap_or_default()
 }
@@ -96,7 +96,7 @@ mod tests {
         let names = |verb: &str, rest: &str| {
             let path = format!("/api/v1/namespaces/default/configmaps{rest}");
             let call = write_call(format!("{verb} configmaps"), path);
-            CallTarget::all_from_call(&call, &deleted_collection(&api, &call))
+            CallTarget::all_from_call(&call, &collection_targets(&api, &call))
                 .iter()
                 .map(|it| it.name)
                 .collect::<String>()

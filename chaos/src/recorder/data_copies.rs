@@ -108,14 +108,14 @@ impl ClusterObjects {
         claims: impl Iterator<Item = &'a str>,
     ) -> BTreeSet<String> {
         let deleted = |claim: &&str| {
-            let volume = self.volumes.iter().find(|it| self.volume_label(it) == *claim);
+            let volume = self.volumes.iter().find(|it| self.tracked_name(it) == *claim);
             volume.is_some_and(|it| it["spec"]["persistentVolumeReclaimPolicy"] == "Delete")
         };
         claims.filter(deleted).map(str::to_owned).collect()
     }
 
     /// Returns the current voters, learners and copies of the data.
-    pub(super) fn data_holders(&self, pods: &SimRuntime) -> DataPlacement {
+    pub(super) fn data_placement(&self, pods: &SimRuntime) -> DataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
@@ -161,10 +161,10 @@ impl ClusterObjects {
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
             let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
-            with.map(|(volume, _)| self.volume_label(volume).to_owned()).collect()
+            with.map(|(volume, _)| self.tracked_name(volume).to_owned()).collect()
         };
         let inspect = |(volume, disk): &(&Value, Disk)| {
-            let claim = self.volume_label(volume);
+            let claim = self.tracked_name(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
             // A seed or a restored backup has no writes of its own until its member has started.
@@ -186,7 +186,7 @@ impl ClusterObjects {
 
     /// Returns the name under which invariants track `volume`. This is its PVC's name, or the PersistentVolume's name
     /// if a newer PVC has reused the PVC name. Deleting the newer PVC must not count as deleting this retained volume.
-    fn volume_label<'a>(&self, volume: &'a Value) -> &'a str {
+    fn tracked_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
             |it: &Arc<Value>| object_name(it) == claim && it["metadata"]["uid"] != *uid;
@@ -303,7 +303,7 @@ mod tests {
             volumes: vec![volume("old", "Retain"), volume("new", "Delete")],
             nodes: Vec::new(),
         };
-        let labels: Vec<&str> = objects.volumes.iter().map(|it| objects.volume_label(it)).collect();
+        let labels: Vec<&str> = objects.volumes.iter().map(|it| objects.tracked_name(it)).collect();
         assert_eq!(labels, ["pvc-old", "data-demo-4"]);
         assert!(objects.claims_losing_data(["data-demo-4"].into_iter()).contains("data-demo-4"));
     }

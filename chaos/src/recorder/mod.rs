@@ -58,7 +58,7 @@ impl CallRecorder {
         Self { adapter, ..self }
     }
 
-    fn objects_for(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
+    fn cluster_objects(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
         self.world.with_api(|api| match &self.adapter {
             Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
             None => ClusterObjects::for_object(api, namespace, object),
@@ -83,7 +83,7 @@ impl CallRecorder {
 
     fn detect_data_risk(&self, call: &OutgoingCall, sent: &Bytes) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
-        let selected = self.world.with_api(|api| call_target::deleted_collection(api, call));
+        let selected = self.world.with_api(|api| call_target::collection_targets(api, call));
         let targets = CallTarget::all_from_call(call, &selected);
         if let Some(record) = targets.iter().find_map(|it| self.detect_unowned_write(call, *it)) {
             return Some(record);
@@ -92,7 +92,7 @@ impl CallRecorder {
             CallDestination::Etcd if call.name == "MemberRemove" => {
                 let member = removed_member_id(sent)?;
                 let objects = match self.adapter {
-                    Some(_) => self.objects_for(NAMESPACE, "")?,
+                    Some(_) => self.cluster_objects(NAMESPACE, "")?,
                     None => data_copies::objects_for_member(&self.world, pods, NAMESPACE, member)?,
                 };
                 (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
@@ -101,7 +101,7 @@ impl CallRecorder {
             CallDestination::Kubernetes if forces_new_cluster(call, sent) => {
                 let (namespace, name) = CallTarget::from_call(call)
                     .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
-                (name.to_owned(), CallEffect::BeginsAnew, self.objects_for(namespace, name)?)
+                (name.to_owned(), CallEffect::BeginsAnew, self.cluster_objects(namespace, name)?)
             }
             CallDestination::Kubernetes => {
                 let (claims, objects) = self.volumes_deleted_by(&call.name, &targets, sent)?;
@@ -109,7 +109,7 @@ impl CallRecorder {
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
         };
-        Some(self.new_record(format!("{} {what}", call.name), act, objects.data_holders(pods)))
+        Some(self.new_record(format!("{} {what}", call.name), act, objects.data_placement(pods)))
     }
 
     fn new_record(&self, call: String, act: CallEffect, before: DataPlacement) -> DestructiveCall {
@@ -147,7 +147,7 @@ impl CallRecorder {
         sent: &Bytes,
     ) -> Option<(BTreeSet<String>, ClusterObjects)> {
         let target = targets.first()?;
-        let around = || targets.iter().find_map(|it| self.objects_for(it.namespace, it.name));
+        let around = || targets.iter().find_map(|it| self.cluster_objects(it.namespace, it.name));
         let is_meant = |object: &Value| targets.iter().any(|it| it.name == object_name(object));
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
@@ -186,7 +186,7 @@ impl CallRecorder {
                     .world
                     .with_api(|api| targets.iter().filter_map(|it| it.get_object(api)).collect());
                 let is_owned =
-                    |claim: &Value| owners.iter().any(|owner| is_deleted_with(claim, owner));
+                    |claim: &Value| owners.iter().any(|owner| is_cascade_deleted(claim, owner));
                 let owned = objects.claims.iter().filter(|it| is_owned(it));
                 (objects.claims_losing_data(owned.map(|it| object_name(it))), objects)
             }
@@ -238,7 +238,7 @@ fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
 
 /// Whether deleting `owner` immediately garbage-collects the PVC `claim`. False if `owner` has a finalizer: the
 /// operator then does other work first, such as removing the member, and those calls are recorded separately.
-fn is_deleted_with(claim: &Value, owner: &Value) -> bool {
+fn is_cascade_deleted(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()
         && owners.any(|it| it["uid"] == owner["metadata"]["uid"])

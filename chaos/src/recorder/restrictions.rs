@@ -52,7 +52,7 @@ pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Opti
     };
     let annotations = &cluster["metadata"]["annotations"];
     if annotations.get(PAUSED_ANNOTATION).is_some() {
-        return (!retains_claim(api, cluster, call))
+        return (!is_retention_patch(api, cluster, call))
             .then_some(CallEffect::Disturbs(ChangeRestriction::Paused));
     }
     // Without windows, only an approval allows maintenance.
@@ -66,7 +66,7 @@ pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Opti
 }
 
 /// Whether `call` may be the PVC patch that applies `retentionPolicy: Retain`. A pause does not forbid that patch.
-fn retains_claim(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
+fn is_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
     let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));
@@ -103,12 +103,12 @@ fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
-        && !needs_restarts(cluster)
-        && !members.iter().any(|it| has_lost_its_certificates(api, it))
+        && !needs_repair_restarts(cluster)
+        && !members.iter().any(|it| was_tls_secret_deleted(api, it))
 }
 
 /// Whether ready pods must be restarted: to raise the quota after a NOSPACE alarm, or to end a quorum recovery.
-fn needs_restarts(cluster: &Value) -> bool {
+fn needs_repair_restarts(cluster: &Value) -> bool {
     let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
     let status = &cluster["status"];
     let is_recovering = status["recoveries"].as_u64() > Some(0) && status["phase"] == "Scaling";
@@ -116,7 +116,7 @@ fn needs_restarts(cluster: &Value) -> bool {
 }
 
 /// Whether the TLS Secret that a pod started with was deleted. Its member is ready, but rejects every new client.
-fn has_lost_its_certificates(api: &ApiServer, pod: &Value) -> bool {
+fn was_tls_secret_deleted(api: &ApiServer, pod: &Value) -> bool {
     let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     let volume = volumes.find(|it| it["name"] == "tls");
     let created = |it: &Value| it["metadata"]["creationTimestamp"].as_str().map(str::to_owned);

@@ -22,10 +22,10 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{AllowedRemovals, Connection, Connector, TrafficRates, request_mix::RequestMix};
+use super::{AllowedRemovals, Connection, Connector, TrafficRates, request_mix::RequestGenerator};
 use crate::history::{History, Operation, Request, Response};
 
-pub(super) const CONTENDER_COUNT: u32 = 3;
+pub(super) const SHARED_KEY_CLIENTS: u32 = 3;
 
 /// The TTL of every lease: one week, because the checker assumes that no lease expires during a history.
 const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
@@ -36,12 +36,12 @@ const LEASE_NOT_FOUND: &str = "requested lease not found";
 /// Returns the interval between rounds of competing requests, or `None` for traffic without writes. To keep the cost
 /// low, the clients send one request for every two puts in `rates`, and at most one round every `rates.per`.
 pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
-    Some((rates.per * 2 * CONTENDER_COUNT).checked_div(rates.puts)?.max(rates.per))
+    Some((rates.per * 2 * SHARED_KEY_CLIENTS).checked_div(rates.puts)?.max(rates.per))
 }
 
-pub(super) struct Contender {
+pub(super) struct SharedKeyClient {
     pub(super) connection: Connection,
-    pub(super) mix: RequestMix,
+    pub(super) mix: RequestGenerator,
     /// The start of round 0, the same for all clients.
     pub(super) started: Instant,
     pub(super) interval: Duration,
@@ -53,7 +53,7 @@ pub(super) struct Contender {
     pub(super) stopped: watch::Receiver<bool>,
 }
 
-impl Contender {
+impl SharedKeyClient {
     pub(super) async fn run(mut self) {
         loop {
             let round = self.next_round_start();
@@ -147,7 +147,7 @@ async fn compare_and_swap(
         (true, header, [TxnOpResponse::Put(put)]) => ok_response(header, put.prev_key()),
         (false, Some(header), [TxnOpResponse::Get(get)]) => Response::CompareFailed {
             revision: header.revision(),
-            found: get.kvs().first().map(value_of),
+            found: get.kvs().first().map(value_text),
         },
         _ => Response::Unknown,
     })
@@ -156,10 +156,10 @@ async fn compare_and_swap(
 fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
     header.map_or(Response::Unknown, |header| Response::Ok {
         revision: header.revision(),
-        found: found.map(value_of),
+        found: found.map(value_text),
     })
 }
 
-pub(super) fn value_of(pair: &KeyValue) -> String {
+pub(super) fn value_text(pair: &KeyValue) -> String {
     String::from_utf8_lossy(pair.value()).into_owned()
 }

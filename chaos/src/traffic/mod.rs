@@ -33,10 +33,10 @@ pub use request_mix::AllowedRemovals;
 pub(crate) use rng::SplitMix64;
 pub use watcher::{ReceivedWrites, Watcher};
 
-use self::contender::{CONTENDER_COUNT, Contender, value_of};
+use self::contender::{SHARED_KEY_CLIENTS, SharedKeyClient, value_text};
 pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead};
-use request_mix::RequestMix;
+use request_mix::RequestGenerator;
 
 /// Opens client connections to the etcd cluster under test.
 pub trait Connector: Send + Sync {
@@ -116,23 +116,23 @@ impl Traffic {
         }
         let removals = Arc::new(Mutex::new(AllowedRemovals::ALL));
         let traffic = Self { stop, ended, factor, removals, history };
-        for contender in traffic.build_contenders(rates, connector, clock) {
+        for contender in traffic.shared_key_clients(rates, connector, clock) {
             spawn(Box::pin(contender.run()));
         }
         traffic
     }
 
-    fn build_contenders(
+    fn shared_key_clients(
         &self,
         rates: TrafficRates,
         connector: &Arc<dyn Connector>,
         clock: Clock,
-    ) -> Vec<Contender> {
+    ) -> Vec<SharedKeyClient> {
         let Some(interval) = contender::round_interval(rates) else { return Vec::new() };
         let started = Instant::now();
-        let contenders = (0..CONTENDER_COUNT).map(|index| Contender {
+        let contenders = (0..SHARED_KEY_CLIENTS).map(|index| SharedKeyClient {
             connection: Connection::new(2 * CLIENTS_PER_ROLE + index),
-            mix: RequestMix::new(index, rates.history),
+            mix: RequestGenerator::new(index, rates.history),
             started,
             interval,
             factor: Arc::clone(&self.factor),
@@ -230,7 +230,7 @@ impl TrafficClient {
     }
 
     /// Returns the key to write in this turn. A writer owns the keys whose number modulo `clients` equals its index.
-    fn key_for_turn(&self, turn: u32) -> String {
+    fn key_to_write(&self, turn: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
         self.key_name(self.index + self.clients * (turn % own))
     }
@@ -240,7 +240,7 @@ impl TrafficClient {
     }
 
     async fn put(&self, connection: &mut Connection, turn: u32) {
-        let (key, value) = (self.key_for_turn(turn), format!("w{}-{turn}", self.index));
+        let (key, value) = (self.key_to_write(turn), format!("w{}-{turn}", self.index));
         let began = self.clock.elapsed();
         let (sent_key, sent_value) = (key.clone(), value.clone());
         let request = async |client: &mut Client| client.put(sent_key, sent_value, None).await;
@@ -264,7 +264,7 @@ impl TrafficClient {
             history.failed_reads += 1;
             return;
         };
-        let found = response.kvs().first().map(|pair| (value_of(pair), pair.mod_revision()));
+        let found = response.kvs().first().map(|pair| (value_text(pair), pair.mod_revision()));
         history.reads.push(RecordedRead { key, began, ended, revision: header.revision(), found });
     }
 }

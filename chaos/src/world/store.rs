@@ -29,7 +29,7 @@ const SLOW_TRANSFER_DELAY: Duration = Duration::from_secs(70);
 const SNAPSHOT_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
 
 /// A manifest or a log file is transferred this many times faster than a snapshot.
-const SMALL_FILE_SPEEDUP: u32 = 100;
+const SMALL_FILE_SPEED_FACTOR: u32 = 100;
 
 /// The active faults of the backup store. Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +61,7 @@ impl StoreFaults {
     fn transfer_time(&self, file: &str) -> Duration {
         let usual = *self.snapshot_time.lock();
         if !SNAPSHOT_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
-            usual / SMALL_FILE_SPEEDUP
+            usual / SMALL_FILE_SPEED_FACTOR
         } else if self.slow.load(Relaxed) {
             usual.max(SLOW_TRANSFER_DELAY)
         } else {

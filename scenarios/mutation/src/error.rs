@@ -30,7 +30,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub fn file(path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub fn for_path(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |why| Self::File(path.to_owned(), why)
     }
 }

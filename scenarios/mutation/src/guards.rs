@@ -33,7 +33,7 @@ pub struct Guard {
 }
 
 /// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
-pub fn find(source: &str) -> syn::Result<Vec<Guard>> {
+pub fn find_guards(source: &str) -> syn::Result<Vec<Guard>> {
     let mut finder = GuardFinder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);
     finder.0.sort_by_key(|guard| (guard.bytes.start, guard.bytes.end));
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     fn guards_of(source: &str) -> Vec<&str> {
-        find(source).expect("valid Rust").into_iter().map(|it| &source[it.bytes]).collect()
+        find_guards(source).expect("valid Rust").into_iter().map(|it| &source[it.bytes]).collect()
     }
 
     #[test]

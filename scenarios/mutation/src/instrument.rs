@@ -28,7 +28,7 @@ pub struct Mutant {
 pub fn all_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {
-        if seen.insert(fs::canonicalize(&file).map_err(Error::file(&file))?) {
+        if seen.insert(fs::canonicalize(&file).map_err(Error::for_path(&file))?) {
             mutants.extend(mutants_in_file(&file)?);
         }
     }
@@ -40,7 +40,7 @@ fn source_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     for path in paths {
         if path.is_dir() {
             let entries = fs::read_dir(path).and_then(|it| it.map(|it| Ok(it?.path())).collect());
-            let mut entries: Vec<PathBuf> = entries.map_err(Error::file(path))?;
+            let mut entries: Vec<PathBuf> = entries.map_err(Error::for_path(path))?;
             entries.retain(|it| it.is_dir() || is_product_code(it));
             entries.sort();
             files.extend(source_files(&entries)?);
@@ -56,8 +56,8 @@ fn is_product_code(file: &Path) -> bool {
 }
 
 fn mutants_in_file(file: &Path) -> Result<Vec<Mutant>, Error> {
-    let source = fs::read_to_string(file).map_err(Error::file(file))?;
-    let guards = guards::find(&source).map_err(|why| Error::Syntax(file.to_owned(), why))?;
+    let source = fs::read_to_string(file).map_err(Error::for_path(file))?;
+    let guards = guards::find_guards(&source).map_err(|why| Error::Syntax(file.to_owned(), why))?;
     let both = guards.iter().flat_map(|guard| [(guard, false), (guard, true)]);
     let mutants = both.map(|(guard, forced)| Mutant {
         file: file.to_owned(),
@@ -81,7 +81,7 @@ pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
 /// Instruments the source files in place. A mutant's ID is its index in `mutants`.
 pub fn instrument_files(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
     // A wrong path must not leave the source half instrumented.
-    fs::read(crate_root).map_err(Error::file(crate_root))?;
+    fs::read(crate_root).map_err(Error::for_path(crate_root))?;
     let numbered: Vec<_> = mutants.iter().enumerate().collect();
     for of_one_file in numbered.chunk_by(|(_, a), (_, b)| a.file == b.file) {
         edit_file(&of_one_file[0].1.file, |source| wrap_guards(source, of_one_file))?;
@@ -90,8 +90,8 @@ pub fn instrument_files(mutants: &[Mutant], crate_root: &Path) -> Result<(), Err
 }
 
 fn edit_file(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), Error> {
-    let source = fs::read_to_string(file).map_err(Error::file(file))?;
-    fs::write(file, change(source)).map_err(Error::file(file))
+    let source = fs::read_to_string(file).map_err(Error::for_path(file))?;
+    fs::write(file, change(source)).map_err(Error::for_path(file))
 }
 
 /// Wraps each guard in a call to `mutation_switch::guard`, without changing line numbers.

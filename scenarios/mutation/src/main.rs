@@ -18,7 +18,7 @@ use clap::Parser;
 use crate::{
     error::{Error, RESULTS_FILE},
     results::Results,
-    stage::Limits,
+    stage::StageLimits,
 };
 
 /// Mutation testing: forces Boolean conditions to be always true or always false, and reports which tests fail
@@ -80,16 +80,17 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Stage { name, jobs, tries } => {
             let mut results = Results::load()?;
             let lines = io::stdin().lines().collect::<Result<Vec<_>, _>>();
-            let mut commands = lines.map_err(Error::file(Path::new("standard input")))?;
+            let mut commands = lines.map_err(Error::for_path(Path::new("standard input")))?;
             commands.retain(|line| !line.trim().is_empty());
-            let limits = Limits { jobs: jobs.get(), tries: tries.map_or(usize::MAX, usize::from) };
+            let limits =
+                StageLimits { jobs: jobs.get(), tries: tries.map_or(usize::MAX, usize::from) };
             let stage = stage::run(name, &commands, &results.survivors(), &limits)?;
             results.stages.push(stage);
             results.save()
         }
         Command::Report => match write!(io::stdout(), "{}", Results::load()?) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            written => written.map_err(Error::file(Path::new("standard output"))),
+            written => written.map_err(Error::for_path(Path::new("standard output"))),
         },
     }
 }

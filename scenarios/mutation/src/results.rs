@@ -43,7 +43,7 @@ impl Results {
 
     pub fn save(&self) -> Result<(), Error> {
         fs::write(RESULTS_FILE, serde_json::to_vec_pretty(self)?)
-            .map_err(Error::file(Path::new(RESULTS_FILE)))
+            .map_err(Error::for_path(Path::new(RESULTS_FILE)))
     }
 
     pub fn survivors(&self) -> Vec<usize> {

@@ -17,7 +17,7 @@ use crate::{error::Error, results::Stage};
 
 const SIGKILL: i32 = 9;
 
-pub struct Limits {
+pub struct StageLimits {
     /// The number of commands to run concurrently.
     pub jobs: usize,
     /// The maximum number of commands to try per mutant.
@@ -25,7 +25,7 @@ pub struct Limits {
 }
 
 /// A command that passes without a mutant.
-struct Baseline<'a> {
+struct PassingCommand<'a> {
     command: &'a str,
     reached: BTreeSet<usize>,
 }
@@ -34,7 +34,7 @@ pub fn run(
     name: String,
     commands: &[String],
     survivors: &[usize],
-    limits: &Limits,
+    limits: &StageLimits,
 ) -> Result<Stage, Error> {
     let baselines = parallel_filter_map(commands, limits.jobs, |command| run_baseline(command))?;
     eprintln!("{} of {} commands pass without a mutant", baselines.len(), commands.len());
@@ -46,7 +46,7 @@ pub fn run(
     }
     let caught = parallel_filter_map(survivors, limits.jobs, |id| {
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
-        for Baseline { command, .. } in reaching.take(limits.tries) {
+        for PassingCommand { command, .. } in reaching.take(limits.tries) {
             if !run_command(command, "MUTANT", id.to_string().as_ref())? {
                 eprintln!("mutant {id} is caught by: {command}");
                 return Ok(Some((*id, (*command).to_owned())));
@@ -58,14 +58,15 @@ pub fn run(
     Ok(Stage { name, reached, caught: caught.into_iter().collect() })
 }
 
-fn run_baseline(command: &str) -> Result<Option<Baseline<'_>>, Error> {
-    let log = tempfile::NamedTempFile::new().map_err(Error::file(&std::env::temp_dir()))?;
+fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
+    let log = tempfile::NamedTempFile::new().map_err(Error::for_path(&std::env::temp_dir()))?;
     if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
         eprintln!("skipped, because it fails without a mutant: {command}");
         return Ok(None);
     }
-    let ids = fs::read_to_string(&log).map_err(Error::file(log.path()))?;
-    Ok(Some(Baseline { command, reached: ids.lines().filter_map(|it| it.parse().ok()).collect() }))
+    let ids = fs::read_to_string(&log).map_err(Error::for_path(log.path()))?;
+    let reached = ids.lines().filter_map(|it| it.parse().ok()).collect();
+    Ok(Some(PassingCommand { command, reached }))
 }
 
 fn run_command(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {

@@ -7,21 +7,22 @@ use std::{
     sync::{LazyLock, Mutex},
 };
 
-static ACTIVE: LazyLock<Option<usize>> = LazyLock::new(|| env::var("MUTANT").ok()?.parse().ok());
+static ACTIVE_MUTANT: LazyLock<Option<usize>> =
+    LazyLock::new(|| env::var("MUTANT").ok()?.parse().ok());
 static IS_LOGGING: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
-static LOGGED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
+static LOGGED_MUTANTS: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Returns `forced` if mutant `id` is active, and the guard's `original` value otherwise.
 pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
     if forced != original && *IS_LOGGING {
-        log(id);
+        log_reached_mutant(id);
     }
-    if *ACTIVE == Some(id) { forced } else { original }
+    if *ACTIVE_MUTANT == Some(id) { forced } else { original }
 }
 
 /// Records that the mutant would have changed the value of its guard.
-fn log(id: usize) {
-    let mut logged = LOGGED.lock().expect("no thread panics while it logs");
+fn log_reached_mutant(id: usize) {
+    let mut logged = LOGGED_MUTANTS.lock().expect("no thread panics while it logs");
     if !logged.contains(&id) {
         logged.push(id);
         let path = env::var_os("MUTANT_LOG").expect("the caller has checked the variable");

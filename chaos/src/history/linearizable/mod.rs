@@ -36,10 +36,10 @@ impl Default for SearchBudget {
 
 impl SearchBudget {
     /// The search budget is computed for at least this many operations, even if the history is shorter.
-    const MIN_OPERATIONS: usize = 5_000;
+    const MIN_BUDGETED_OPERATIONS: usize = 5_000;
 
     fn max_steps(self, operations: usize) -> usize {
-        self.steps_per_operation.saturating_mul(operations.max(Self::MIN_OPERATIONS))
+        self.steps_per_operation.saturating_mul(operations.max(Self::MIN_BUDGETED_OPERATIONS))
     }
 }
 
@@ -62,7 +62,7 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
         let reads = operations.iter().filter(|it| it.request == Request::Get).count();
         let all = format!("the {} writes and {reads} reads of {key}", operations.len() - reads);
         let steps = budget.max_steps(operations.len());
-        match search::find_linearization(&prepare::build_problem(&operations), steps) {
+        match search::find_linearization(&prepare::build_search_problem(&operations), steps) {
             SearchOutcome::Linearizable => {}
             SearchOutcome::StuckAt(operation) => findings.violations.push(Violation {
                 invariant: RULE_NAME,

@@ -37,10 +37,10 @@ pub(super) struct OptionalGroup<'a> {
 }
 
 /// Splits the operations on one key into required and optional ones, and drops the irrelevant ones.
-pub(super) fn build_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'a> {
+pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'a> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.began);
-    let uses = References::from_operations(&operations);
+    let uses = UsedValuesAndLeases::from_operations(&operations);
     let mut required = Vec::new();
     let mut optional: BTreeMap<&Request, Vec<Duration>> = BTreeMap::new();
     for operation in operations {
@@ -51,7 +51,7 @@ pub(super) fn build_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'
         {
             required
                 .push(RequiredOperation { operation, deadline: operation.began.max(*returned) });
-        } else if uses.may_depend_on(request) {
+        } else if uses.may_have_affected(request) {
             optional.entry(request).or_default().push(operation.began);
         }
     }
@@ -60,7 +60,7 @@ pub(super) fn build_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'
 }
 
 #[derive(Default)]
-struct References<'a> {
+struct UsedValuesAndLeases<'a> {
     /// For each value, the time at which a response first returned it.
     returned: BTreeMap<&'a str, Duration>,
     /// Values that a transaction expected.
@@ -69,7 +69,7 @@ struct References<'a> {
     leases: BTreeSet<i64>,
 }
 
-impl<'a> References<'a> {
+impl<'a> UsedValuesAndLeases<'a> {
     fn from_operations(operations: &[&'a Operation]) -> Self {
         let mut uses = Self::default();
         for operation in operations {
@@ -90,7 +90,7 @@ impl<'a> References<'a> {
     }
 
     /// Whether `request` may have affected a recorded response. Assumes that no response returned the value it wrote.
-    fn may_depend_on(&self, request: &Request) -> bool {
+    fn may_have_affected(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,
             Request::Delete | Request::Revoke { .. } | Request::Swap { lease: Some(_), .. } => true,

@@ -51,7 +51,7 @@ pub(super) fn find_linearization<'a>(
         if steps > budget {
             return SearchOutcome::OutOfBudget;
         }
-        if earlier.iter().any(|fewer| is_subset(fewer, &used)) {
+        if earlier.iter().any(|fewer| is_multiset_subset(fewer, &used)) {
             continue;
         }
         earlier.push(used.clone());
@@ -66,7 +66,7 @@ pub(super) fn find_linearization<'a>(
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
 
-fn is_subset(fewer: &UsedCountByGroup, more: &UsedCountByGroup) -> bool {
+fn is_multiset_subset(fewer: &UsedCountByGroup, more: &UsedCountByGroup) -> bool {
     fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
 }
 
