@@ -83,10 +83,10 @@ impl Default for Disk {
 impl Disk {
     #[must_use]
     pub fn new() -> Self {
-        Self::healthy(BTreeMap::new(), InMemory::new(), String::new())
+        Self::from_contents(BTreeMap::new(), InMemory::new(), String::new())
     }
 
-    fn healthy(dirs: BTreeMap<String, DataDir>, files: InMemory, folder: String) -> Self {
+    fn from_contents(dirs: BTreeMap<String, DataDir>, files: InMemory, folder: String) -> Self {
         let content = DiskState {
             dirs,
             files: Arc::new(files),
@@ -168,7 +168,7 @@ impl Disk {
     #[must_use]
     pub fn duplicate(&self) -> Self {
         let content = self.inner.lock();
-        Self::healthy(content.dirs.clone(), content.files.fork(), self.folder.clone())
+        Self::from_contents(content.dirs.clone(), content.files.fork(), self.folder.clone())
     }
 
     /// Replaces all content with that of an earlier [`Disk::duplicate`], as restoring a volume

@@ -13,7 +13,7 @@ use super::{
     config::Config,
     disk::DataDir,
     identity::cluster_id,
-    peers::request_url,
+    peers::send_to_url,
     process::{LogLevel, Process},
     urls::{Url, parse_initial_cluster, urls_to_strings},
     version::Version,
@@ -174,7 +174,7 @@ async fn query_peer(
     limit: Option<Duration>,
 ) -> Option<PeerReply> {
     let request = PeerRequest::new(kind, 0, 0, 0);
-    let response = request_url(process, url, &request, config.peer_dial_timeout());
+    let response = send_to_url(process, url, &request, config.peer_dial_timeout());
     match limit {
         Some(limit) => timeout(limit, response).await.ok()?.ok(),
         None => response.await.ok(),

@@ -30,7 +30,7 @@ pub(super) struct Boot {
 pub(super) enum RunState {
     Open,
     /// The host is paused. The task is woken when the host resumes.
-    Frozen,
+    Paused,
     /// The host was killed since this boot started.
     Dead,
 }
@@ -132,11 +132,11 @@ impl Hosts {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    pub(super) fn freeze(&self, id: HostId) {
+    pub(super) fn pause(&self, id: HostId) {
         self.0.lock().frozen.insert(id);
     }
 
-    pub(super) fn thaw(&self, id: HostId) {
+    pub(super) fn resume(&self, id: HostId) {
         let waiting = {
             let mut table = self.0.lock();
             table.frozen.remove(&id);
@@ -145,11 +145,11 @@ impl Hosts {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    pub(super) fn any_frozen(&self) -> bool {
+    pub(super) fn any_paused(&self) -> bool {
         !self.0.lock().frozen.is_empty()
     }
 
-    pub(super) fn is_frozen(&self, id: HostId) -> bool {
+    pub(super) fn is_paused(&self, id: HostId) -> bool {
         self.0.lock().frozen.contains(&id)
     }
 
@@ -167,7 +167,7 @@ impl Hosts {
         if !host.waiting.iter().any(|waker| waker.will_wake(context.waker())) {
             host.waiting.push(context.waker().clone());
         }
-        RunState::Frozen
+        RunState::Paused
     }
 
     /// Wraps a task so that it suspends while the host is paused, and ends when `boot` does.
@@ -186,15 +186,15 @@ impl Hosts {
     }
 }
 
-const HOST_EXISTS: &str = "a HostId comes only from Hosts::add, which keeps every host";
+const UNKNOWN_HOST_PANIC: &str = "a HostId comes only from Hosts::add, which keeps every host";
 
 impl HostTable {
     fn host(&self, id: HostId) -> &Host {
-        self.hosts.get(&id).expect(HOST_EXISTS)
+        self.hosts.get(&id).expect(UNKNOWN_HOST_PANIC)
     }
 
     fn host_mut(&mut self, id: HostId) -> &mut Host {
-        self.hosts.get_mut(&id).expect(HOST_EXISTS)
+        self.hosts.get_mut(&id).expect(UNKNOWN_HOST_PANIC)
     }
 }
 
@@ -211,7 +211,7 @@ impl Future for HostTask {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.hosts.run_state(self.boot, context) {
             RunState::Open => self.task.as_mut().poll(context),
-            RunState::Frozen => Poll::Pending,
+            RunState::Paused => Poll::Pending,
             RunState::Dead => Poll::Ready(()),
         }
     }
@@ -262,8 +262,8 @@ mod tests {
         let hosts = hosts(1);
         let host = hosts.add("a").unwrap();
         let context = Context::from_waker(Waker::noop());
-        hosts.freeze(host);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Frozen);
+        hosts.pause(host);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Paused);
         hosts.end_boot(host);
         assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Open);
     }

@@ -59,10 +59,10 @@ pub struct SimRuntime {
     clock: Clock,
     /// Notified when a container exits or a probe completes.
     wake: Arc<Notify>,
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<RuntimeState>>,
 }
 
-struct Inner {
+struct RuntimeState {
     images: Box<dyn Images>,
     /// The substitutes for images that are not simulated, keyed by image repository.
     stand_ins: BTreeMap<String, StandIn>,
@@ -77,7 +77,7 @@ struct Inner {
     observations: Vec<Observation>,
 }
 
-impl Inner {
+impl RuntimeState {
     fn find_pod(&self, namespace: &str, name: &str) -> Option<&PodSandbox> {
         self.pods.values().find(|it| it.sandbox.namespace == namespace && it.sandbox.name == name)
     }
@@ -111,7 +111,7 @@ impl SimRuntime {
         images: impl Images + 'static,
         wake: Arc<Notify>,
     ) -> Self {
-        let inner = Inner {
+        let inner = RuntimeState {
             images: Box::new(images),
             stand_ins: BTreeMap::from([(repository(MESH_IMAGE).to_owned(), StandIn::Idles)]),
             registry_down: false,
@@ -259,7 +259,7 @@ impl SimRuntime {
     /// This covers most probes, and saves a connection and often a Raft round for each.
     fn predict_probe_status(
         &self,
-        inner: &Inner,
+        inner: &RuntimeState,
         container: ContainerId,
         probe: &HttpProbe,
     ) -> Option<u16> {

@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ContainerState, Inner, Process, Program, StandIn, StartRequest, idle_sidecar::IdleSidecar,
-    stand_in::repository, start_failure, volumes,
+    ContainerState, Process, Program, RuntimeState, StandIn, StartRequest,
+    idle_sidecar::IdleSidecar, stand_in::repository, start_failure, volumes,
 };
 use crate::{
     kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
     net::HostId,
 };
 
-impl Inner {
+impl RuntimeState {
     pub(super) fn start_in_pod(
         &mut self,
         pod_uid: &str,

@@ -90,7 +90,7 @@ impl Images for EtcdAndAgentImages {
         let files = start.program.files;
         let volume_wrapper = self.volume_wrapper.get().cloned();
         let context = AgentContext {
-            etcd: Arc::new(PodDial {
+            etcd: Arc::new(PodDialer {
                 connector: connector.clone(),
                 interceptor: interceptor.clone(),
             }),
@@ -126,12 +126,12 @@ impl Images for EtcdAndAgentImages {
     }
 }
 
-struct PodDial {
+struct PodDialer {
     connector: Connector,
     interceptor: Option<Arc<dyn Interceptor>>,
 }
 
-impl PodDial {
+impl PodDialer {
     async fn connect_member(
         &self,
         host: &str,
@@ -154,7 +154,7 @@ impl PodDial {
     }
 }
 
-impl Dial for PodDial {
+impl Dial for PodDialer {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let host = host.to_owned();
         Box::pin(async move { self.connect_member(&host, port, None).await })

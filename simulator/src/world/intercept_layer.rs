@@ -53,17 +53,17 @@ pub(super) type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
 /// A request body that can be built from bytes.
 pub(super) trait BodyFromBytes {
-    fn of_bytes(bytes: Bytes) -> Self;
+    fn from_bytes(bytes: Bytes) -> Self;
 }
 
 impl BodyFromBytes for kube::client::Body {
-    fn of_bytes(bytes: Bytes) -> Self {
+    fn from_bytes(bytes: Bytes) -> Self {
         bytes.into()
     }
 }
 
 impl BodyFromBytes for tonic::body::Body {
-    fn of_bytes(bytes: Bytes) -> Self {
+    fn from_bytes(bytes: Bytes) -> Self {
         Self::new(Full::new(bytes))
     }
 }
@@ -215,7 +215,7 @@ where
         head.headers.remove(http::header::CONTENT_LENGTH);
         bytes = replacement;
     }
-    Ok(Request::from_parts(head, B::of_bytes(bytes)))
+    Ok(Request::from_parts(head, B::from_bytes(bytes)))
 }
 
 async fn rewrite_response(

@@ -43,7 +43,7 @@ pub(super) fn sign_certificate(
 /// Creates the resolver for the control plane's DNS records and Services.
 pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> WorldResolver {
     let dns = ClusterDns::new(plane.zone(), clock);
-    WorldResolver::new(Arc::new(dns), Arc::new(NodeProxy { proxy: plane.proxy(), clock }))
+    WorldResolver::new(Arc::new(dns), Arc::new(KubeProxy { proxy: plane.proxy(), clock }))
 }
 
 pub(super) fn network_policy_filter(plane: &ControlPlane) -> ConnectionFilter {
@@ -51,12 +51,12 @@ pub(super) fn network_policy_filter(plane: &ControlPlane) -> ConnectionFilter {
     Arc::new(move |from, to| firewall.lock().allows_connection(from, to))
 }
 
-struct NodeProxy {
+struct KubeProxy {
     proxy: Arc<Mutex<Proxy>>,
     clock: Clock,
 }
 
-impl ServiceRouter for NodeProxy {
+impl ServiceRouter for KubeProxy {
     fn route(&self, to: SocketAddr) -> io::Result<SocketAddr> {
         match self.proxy.lock().route(to.ip(), to.port(), self.clock.now()) {
             Route::Direct => Ok(to),

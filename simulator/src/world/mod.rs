@@ -121,10 +121,10 @@ pub struct RuntimeContext {
 /// dropped.
 #[derive(Clone)]
 pub struct World {
-    inner: Arc<Inner>,
+    inner: Arc<Shared>,
 }
 
-struct Inner {
+struct Shared {
     platform: Platform,
     names: WorldResolver,
     api: Arc<Mutex<ApiServer>>,
@@ -140,7 +140,7 @@ struct Inner {
     driven: watch::Receiver<()>,
 }
 
-impl Drop for Inner {
+impl Drop for Shared {
     fn drop(&mut self) {
         self.driver.abort();
     }
@@ -190,7 +190,7 @@ impl World {
             platform.trace.clone(),
         ));
         let inner =
-            Inner { platform, names, api, api_host, plane, runtime, wake, driver, frozen, driven };
+            Shared { platform, names, api, api_host, plane, runtime, wake, driver, frozen, driven };
         let world = Self { inner: Arc::new(inner) };
         world.start_api_server().await?;
         Ok(world)

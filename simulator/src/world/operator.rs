@@ -201,19 +201,19 @@ fn build_backend(
     let params = world.client_params(host, &server, "operator", &counter);
     Backend {
         kube: clients::operator_client(params, hook.clone(), metrics),
-        etcd: Arc::new(WorldDial { world: world.clone(), host, counter, hook }),
+        etcd: Arc::new(WorldDialer { world: world.clone(), host, counter, hook }),
         clock: Arc::new(WorldClock(*world.clock())),
     }
 }
 
-struct WorldDial {
+struct WorldDialer {
     world: World,
     host: HostId,
     counter: CallCounter,
     hook: Option<Interception>,
 }
 
-impl Dial for WorldDial {
+impl Dial for WorldDialer {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let (connector, host) = (self.world.connector(self.host), host.to_owned());
         let (counter, hook) = (&self.counter, self.hook.clone());

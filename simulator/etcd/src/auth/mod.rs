@@ -15,7 +15,7 @@ use etcd_client::proto::{
 };
 
 pub use failure::AuthFailure;
-use ranges::covers;
+use ranges::covers_range;
 
 /// The name of the user and the role that have all permissions.
 const ROOT: &str = "root";
@@ -191,14 +191,14 @@ impl AuthStore {
     }
 
     pub(super) fn check_read(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
-        self.check_key(caller, key, end, PERMISSION_READ)
+        self.check_permission(caller, key, end, PERMISSION_READ)
     }
 
     pub(super) fn check_write(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
-        self.check_key(caller, key, end, PERMISSION_WRITE)
+        self.check_permission(caller, key, end, PERMISSION_WRITE)
     }
 
-    fn check_key(&self, caller: &AuthInfo, key: &[u8], end: &[u8], kind: i32) -> AuthResult {
+    fn check_permission(&self, caller: &AuthInfo, key: &[u8], end: &[u8], kind: i32) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -215,7 +215,7 @@ impl AuthStore {
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
         let permissions = roles.flat_map(|role| &role.permissions);
         let permissions = permissions.filter(|it| it.kind == kind || it.kind > PERMISSION_WRITE);
-        covers(permissions, key, end).then_some(()).ok_or(AuthFailure::Denied)
+        covers_range(permissions, key, end).then_some(()).ok_or(AuthFailure::Denied)
     }
 
     pub(super) fn user_names(&self) -> Vec<String> {

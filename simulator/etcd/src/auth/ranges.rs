@@ -14,7 +14,7 @@ fn exclusive_end(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Whether every key in the range is covered by one of `permissions`.
-pub(super) fn covers<'a>(
+pub(super) fn covers_range<'a>(
     permissions: impl Iterator<Item = &'a Permission>,
     key: &[u8],
     range_end: &[u8],
@@ -50,7 +50,7 @@ mod tests {
             range_end: end.into(),
         };
         let all: Vec<_> = permissions.iter().map(permission).collect();
-        covers(all.iter(), key.as_bytes(), end.as_bytes())
+        covers_range(all.iter(), key.as_bytes(), end.as_bytes())
     }
 
     #[test]

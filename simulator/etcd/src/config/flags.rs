@@ -129,15 +129,15 @@ pub(super) fn parse(
             return Err(Refused { code: 0, words: vec!["Usage: etcd [flags]".to_owned()] });
         }
         let Some(kind) = flag_type(name, quirks) else {
-            return Err(Refused::usage(format!("flag provided but not defined: -{name}")));
+            return Err(Refused::usage_error(format!("flag provided but not defined: -{name}")));
         };
-        let missing = || Refused::usage(format!("flag needs an argument: -{name}"));
+        let missing = || Refused::usage_error(format!("flag needs an argument: -{name}"));
         let value = match inline {
             Some(value) => value,
             None if kind == FlagType::Switch => "true",
             None => arguments.next().ok_or_else(missing)?.as_str(),
         };
-        validate_value(name, kind, value).map_err(Refused::usage)?;
+        validate_value(name, kind, value).map_err(Refused::usage_error)?;
         values.insert(name.to_owned(), value.to_owned());
     }
     Ok(values)

@@ -25,7 +25,7 @@ const DEFAULT_MAX_REQUEST_BYTES: u64 = 1536 * 1024;
 const DEFAULT_MAX_TXN_OPS: u64 = 128;
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
-const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
+const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
 const DEFAULT_CATCH_UP_ENTRIES: u64 = 5_000;
 const DEFAULT_COMPACT_HASH_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_ELECTION_MS: u64 = 50_000;
@@ -98,7 +98,7 @@ pub(super) struct Refused {
 }
 
 impl Refused {
-    fn usage(problem: String) -> Self {
+    fn usage_error(problem: String) -> Self {
         Self { code: 2, words: vec![problem, "Usage:".to_owned()] }
     }
 
@@ -240,20 +240,20 @@ impl FlagValues {
             strict_reconfig: self.get_bool("strict-reconfig-check", true),
             skip_initial_ticks: self.get_bool("initial-election-tick-advance", true),
             force_new_cluster: self.get_bool("force-new-cluster", false),
-            quota: self.quota(),
-            compaction: self.compaction(has_compaction_mode),
+            quota: self.quota_bytes(),
+            compaction: self.auto_compaction(has_compaction_mode),
             compares_hashes: self.is_compact_hash_check_enabled(),
             compact_hash_check_interval: (self.get_duration("compact-hash-check-time"))
                 .unwrap_or(DEFAULT_COMPACT_HASH_CHECK_INTERVAL),
             corrupt_check_interval: self.get_duration("corrupt-check-time"),
             retention: self.get_string("auto-compaction-retention", "0"),
             has_compaction_mode,
-            max_request: self.get_limit("max-request-bytes", DEFAULT_MAX_REQUEST_BYTES),
-            max_txn_ops: self.get_limit("max-txn-ops", DEFAULT_MAX_TXN_OPS),
+            max_request: self.get_usize("max-request-bytes", DEFAULT_MAX_REQUEST_BYTES),
+            max_txn_ops: self.get_usize("max-txn-ops", DEFAULT_MAX_TXN_OPS),
             snapshot_count: self.get_number("snapshot-count", quirks.snapshot_count).max(1),
             first_compaction: quirks.first_compaction,
             catch_up: self.catch_up_entries(),
-            max_learners: self.get_limit("max-learners", 1),
+            max_learners: self.get_usize("max-learners", 1),
             tls: self.server_tls(""),
             peer_tls: self.peer_tls(),
             name,
@@ -261,7 +261,7 @@ impl FlagValues {
         })
     }
 
-    fn get_limit(&self, flag: &str, default: u64) -> usize {
+    fn get_usize(&self, flag: &str, default: u64) -> usize {
         usize::try_from(self.get_number(flag, default)).unwrap_or(usize::MAX)
     }
 
@@ -307,14 +307,14 @@ impl FlagValues {
         self.values.get(name).map_or(default, |value| is_true(value))
     }
 
-    fn compaction(&self, has_mode: bool) -> Option<AutoCompaction> {
+    fn auto_compaction(&self, has_mode: bool) -> Option<AutoCompaction> {
         let kept = self.get_string("auto-compaction-retention", "0");
         if self.get_string("auto-compaction-mode", "periodic") == "revision" {
             let revisions = kept.parse().ok().filter(|revisions| *revisions > 0);
-            return revisions.map(AutoCompaction::Beyond);
+            return revisions.map(AutoCompaction::Revision);
         }
         let period = retention::parse_period(&kept).filter(|period| has_mode && !period.is_zero());
-        period.map(AutoCompaction::After)
+        period.map(AutoCompaction::Periodic)
     }
 
     fn is_compact_hash_check_enabled(&self) -> bool {
@@ -333,9 +333,9 @@ impl FlagValues {
     }
 
     /// Returns `--quota-backend-bytes`. 0 means the default, and a negative value means unlimited.
-    fn quota(&self) -> i64 {
+    fn quota_bytes(&self) -> i64 {
         match self.values.get("quota-backend-bytes").and_then(|value| value.parse::<i64>().ok()) {
-            None | Some(0) => DEFAULT_QUOTA,
+            None | Some(0) => DEFAULT_QUOTA_BYTES,
             Some(quota) if quota < 0 => i64::MAX,
             Some(quota) => quota,
         }
@@ -356,7 +356,7 @@ impl FlagValues {
                 let words = vec![format!("unexpected error setting up {name}: {problem}")];
                 return Refused { code: 1, words };
             }
-            Refused::usage(format!("invalid value {text:?} for flag -{name}: {problem}"))
+            Refused::usage_error(format!("invalid value {text:?} for flag -{name}: {problem}"))
         })
     }
 }

@@ -17,9 +17,9 @@ const DURATION_UNITS: &[(&str, f64)] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AutoCompaction {
     /// Periodic mode: compacts history older than this.
-    After(Duration),
+    Periodic(Duration),
     /// Revision mode: keeps this many revisions.
-    Beyond(i64),
+    Revision(i64),
 }
 
 /// Parses a retention period. A bare number means hours.

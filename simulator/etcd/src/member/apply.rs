@@ -66,7 +66,7 @@ impl Member {
         }
         // `mustDetectDowngrade` in etcd's `membership/cluster.go`.
         let left_behind = |it: &Version| *it > self.version.to_cluster_version();
-        if let Some(determined) = self.version_of_cluster().filter(left_behind) {
+        if let Some(determined) = self.cluster_version().filter(left_behind) {
             self.stop(End::LeftBehind(determined));
         }
     }

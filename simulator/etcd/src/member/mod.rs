@@ -234,7 +234,7 @@ impl Member {
     }
 
     /// Syncs the log on a clean shutdown.
-    pub(super) fn close(&mut self) {
+    pub(super) fn sync_log(&mut self) {
         self.dir.update(DataDir::mark_synced);
     }
 
@@ -411,7 +411,7 @@ impl Member {
         }
         self.raft.advance_applied(self.applied);
         self.reads.record_read_indexes(&output.reads, self.applied);
-        self.reads.complete_ready(self.applied);
+        self.reads.complete_up_to(self.applied);
         self.snapshot_if_due();
     }
 
@@ -442,7 +442,7 @@ impl Member {
     }
 
     /// Returns the error for a timed-out request, guessing the cause as etcd does.
-    pub(super) fn timeout_reason(&self, started: Duration) -> Failure {
+    pub(super) fn timeout_error(&self, started: Duration) -> Failure {
         let elected_at = self.leadership.elected_at;
         let lost_before = elected_at.saturating_sub(2 * self.config.election);
         if started > lost_before && started < elected_at {

@@ -77,13 +77,13 @@ impl Member {
         Ok(granted)
     }
 
-    pub(super) fn version_of_cluster(&self) -> Option<Version> {
+    pub(super) fn cluster_version(&self) -> Option<Version> {
         self.state.cluster_version.as_ref()?.parse().ok()
     }
 
     /// Updates the database's storage version to match the cluster version. Runs periodically, so it lags behind.
     fn update_storage_version(&mut self) {
-        let format = self.version_of_cluster();
+        let format = self.cluster_version();
         let format =
             format.filter(|format| self.quirks().tells_storage && *format >= MIN_STORAGE_VERSION);
         if format.is_some() && format != self.format {
@@ -94,7 +94,7 @@ impl Member {
 
     /// Proposes the lowest member version as the cluster version. Lowers it only during a requested downgrade.
     pub(super) fn decide_cluster_version(&mut self) {
-        let current = self.version_of_cluster();
+        let current = self.cluster_version();
         let target = self.state.downgrade.as_ref();
         if let Some(target) = target.and_then(|text| text.parse::<Version>().ok()) {
             let latest = self.all_member_versions().and_then(|all| all.into_iter().max());

@@ -39,11 +39,11 @@ impl PendingReads {
             }
         }
         if !states.is_empty() {
-            self.complete_ready(applied);
+            self.complete_up_to(applied);
         }
     }
 
-    pub(super) fn complete_ready(&mut self, applied: u64) {
+    pub(super) fn complete_up_to(&mut self, applied: u64) {
         let is_ready = |read: &PendingRead| read.index.is_some_and(|index| index <= applied);
         let ready = self.waiting.iter().filter(|(_, read)| is_ready(read)).map(|(id, _)| *id);
         for id in ready.collect::<Vec<_>>() {

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// A peer counts as healthy once its stream has been up for this long.
-const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
+const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(5);
 /// Percentage of the leader's log that a learner must have before it can be promoted.
 const LEARNER_READY_PERCENT: u64 = 90;
 
@@ -95,7 +95,7 @@ impl Member {
 
     fn healthy_voter_count(&self, now: Duration) -> usize {
         let is_healthy = |id: u64| {
-            let since = now.checked_sub(HEALTH_INTERVAL);
+            let since = now.checked_sub(MIN_HEALTHY_UPTIME);
             id == self.id || since.is_some_and(|since| self.is_connected_since(id, since))
         };
         self.state.members.voters().filter(|voter| is_healthy(voter.id)).count()

@@ -172,7 +172,7 @@ impl Member {
 
     /// Whether a linearizable read would probably be confirmed immediately. A leader must be connected to a quorum. Any
     /// other member must be connected to the leader and have heard from it recently.
-    pub(crate) fn would_confirm_reads(&self, now: Duration) -> bool {
+    pub(crate) fn can_confirm_reads(&self, now: Duration) -> bool {
         if self.stopped || self.has_pending_reads() {
             return false;
         }
@@ -195,7 +195,7 @@ impl Member {
 
     /// Removes the heartbeats that a quiet leader skips from `messages`.
     pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
-        if messages.iter().any(|message| !is_routine(message)) {
+        if messages.iter().any(|message| !is_routine_traffic(message)) {
             self.ticks.mark_busy(now);
         } else if self.is_leader()
             && self.is_quiet(now)
@@ -207,7 +207,7 @@ impl Member {
 
     /// Updates the activity time and the election grace period for a received message.
     pub(super) fn record_received(&mut self, message: &Message, now: Duration) {
-        if !is_routine(message) {
+        if !is_routine_traffic(message) {
             self.ticks.mark_busy(now);
         }
         if message.from != self.leader() {
@@ -238,7 +238,7 @@ fn is_bare_heartbeat(message: &Message) -> bool {
 
 /// Whether `message` is normal traffic of a healthy cluster: a heartbeat, read or write. Skipping heartbeats does not
 /// delay such traffic.
-fn is_routine(message: &Message) -> bool {
+fn is_routine_traffic(message: &Message) -> bool {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgPropose, MsgReadIndex,
         MsgReadIndexResp,

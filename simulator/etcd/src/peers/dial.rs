@@ -44,7 +44,7 @@ pub(super) async fn maintain_stream(
     server: Arc<Server>,
     peer: u64,
     mut urls: watch::Receiver<Vec<Url>>,
-    calls: Arc<Notify>,
+    dial_in: Arc<Notify>,
 ) {
     let mut last_logged = None;
     let known = urls.clone();
@@ -56,13 +56,13 @@ pub(super) async fn maintain_stream(
                 urls.get(attempt % urls.len().max(1)).cloned()
             };
             let ended = match &url {
-                Some(url) => run_stream_once(&server, peer, url, &calls).await,
+                Some(url) => run_stream_once(&server, peer, url, &dial_in).await,
                 None => StreamEnd::Rejected,
             };
             server.with_member_mut(|member, now| member.link_down(peer, now));
             server.peers().set_connected(peer, false);
             log_stream_end(server.process(), peer, &ended, &mut last_logged);
-            if ended == StreamEnd::Gone {
+            if ended == StreamEnd::Removed {
                 server.with_member_mut(|member, _| member.stop_as_removed());
                 return;
             }
@@ -80,11 +80,16 @@ pub(super) async fn maintain_stream(
 enum StreamEnd {
     Lost(io::ErrorKind),
     OtherCluster,
-    Gone,
+    Removed,
     Rejected,
 }
 
-async fn run_stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) -> StreamEnd {
+async fn run_stream_once(
+    server: &Arc<Server>,
+    peer: u64,
+    url: &Url,
+    dial_in: &Notify,
+) -> StreamEnd {
     let mut request = server.peers().build_request(RequestKind::Stream, peer);
     let limit = server.with_member(|member| {
         request.urls = member.config().advertise_peer.iter().map(ToString::to_string).collect();
@@ -95,15 +100,15 @@ async fn run_stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Not
             Some(PeerResponse::Streaming) => {
                 let kind = tokio::select! {
                     biased;
-                    kind = receive_messages(server, peer, &reply, stream, calls) => kind,
-                    () = run_pipeline(server, peer, url, calls) => io::ErrorKind::Other,
+                    kind = receive_messages(server, peer, &reply, stream, dial_in) => kind,
+                    () = run_pipeline(server, peer, url, dial_in) => io::ErrorKind::Other,
                 };
                 let process = server.process();
                 process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
                 StreamEnd::Lost(kind)
             }
             Some(PeerResponse::OtherCluster) => StreamEnd::OtherCluster,
-            Some(PeerResponse::Gone) => StreamEnd::Gone,
+            Some(PeerResponse::Removed) => StreamEnd::Removed,
             _ => StreamEnd::Rejected,
         },
         Err(error) => StreamEnd::Lost(error.kind()),
@@ -112,12 +117,12 @@ async fn run_stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Not
 
 /// Pushes Raft messages to a peer that does not dial this member, for example because it has a stale address (etcd's
 /// "pipeline"). Never returns.
-async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) {
+async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
     if !server.peers().has_outgoing_stream(peer)
-        && timeout(DIAL_BACK_TIMEOUT, calls.notified()).await.is_err()
+        && timeout(DIAL_BACK_TIMEOUT, dial_in.notified()).await.is_err()
     {
         while !server.peers().has_outgoing_stream(peer) {
-            let request = server.peers().build_request(RequestKind::Post, peer);
+            let request = server.peers().build_request(RequestKind::Pipeline, peer);
             if let Ok((stream, reply)) =
                 open_stream(server.process(), url, &request, DIAL_BACK_TIMEOUT).await
                 && reply.response() == Some(PeerResponse::Streaming)
@@ -138,7 +143,7 @@ async fn receive_messages(
     peer: u64,
     reply: &PeerReply,
     stream: Stream,
-    calls: &Notify,
+    dial_in: &Notify,
 ) -> io::ErrorKind {
     let version = reply.version.parse().unwrap_or(Version::new(0, 0, 0));
     server.with_member_mut(|member, now| member.link_up(peer, version, now));
@@ -152,7 +157,7 @@ async fn receive_messages(
                 Ok(body) => body,
                 Err(error) => return error.kind(),
             },
-            () = wait_until_stale(calls) => return io::ErrorKind::TimedOut,
+            () = wait_until_stale(dial_in) => return io::ErrorKind::TimedOut,
         };
         if body.is_empty() {
             continue;
@@ -167,10 +172,10 @@ async fn receive_messages(
 
 /// Completes when a silent stream should be redialled: on TCP keepalive timeout, or when the peer dials this member.
 /// The second case replaces etcd's "pipeline" connection, which a restarted peer uses until its stream is redialled.
-async fn wait_until_stale(calls: &Notify) {
+async fn wait_until_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
-    let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, calls.notified()).await;
+    let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, dial_in.notified()).await;
 }
 
 /// Logs why a stream ended, unless the reason is the same as last time.
@@ -191,13 +196,13 @@ fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Op
             let error = kind.to_string();
             process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer), ("error", &error)]);
         }
-        StreamEnd::Gone | StreamEnd::Rejected => {}
+        StreamEnd::Removed | StreamEnd::Rejected => {}
     }
 }
 
 /// Sends one request to `url` and returns the reply. As in etcd (`rafthttp.NewRoundTripper`), the reply has no timeout.
 /// Connecting times out after `dial`, because packets to an unassigned address are silently dropped.
-pub(crate) async fn request_url(
+pub(crate) async fn send_to_url(
     process: &Process,
     url: &Url,
     request: &PeerRequest,

@@ -56,9 +56,9 @@ enum ConnectionMode {
     /// Send this member's Raft messages to the peer.
     Messages(mpsc::Receiver<OutgoingMessage>),
     /// Receive the peer's Raft messages.
-    Posts,
+    Pipeline,
     /// Receive a database snapshot from the peer.
-    Copy,
+    Snapshot,
 }
 
 async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> io::Result<()> {
@@ -76,8 +76,8 @@ async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> i
         ConnectionMode::Messages(outbox) => {
             send_messages(server, request.from, stream, outbox).await
         }
-        ConnectionMode::Posts => receive_messages(server, stream).await,
-        ConnectionMode::Copy => snapshot_transfer::receive_snapshot(server, stream).await,
+        ConnectionMode::Pipeline => receive_messages(server, stream).await,
+        ConnectionMode::Snapshot => snapshot_transfer::receive_snapshot(server, stream).await,
         ConnectionMode::Nothing => stream.shutdown().await,
     }
 }
@@ -87,7 +87,7 @@ async fn handle_request(
     request: &PeerRequest,
 ) -> (PeerResponse, ConnectionMode) {
     let Some(kind) = request.request_kind() else {
-        return (PeerResponse::NotMe, ConnectionMode::Nothing);
+        return (PeerResponse::Misdirected, ConnectionMode::Nothing);
     };
     let response = match kind {
         // A joining member sends these before it knows the cluster ID.
@@ -95,7 +95,7 @@ async fn handle_request(
             PeerResponse::Members(server.with_member(|member| member.state().members.list()))
         }
         RequestKind::Version => PeerResponse::Version,
-        _ => match rejection_for(server, request) {
+        _ => match rejection_response(server, request) {
             Some(rejection) => rejection,
             None => return handle_member_request(server, request, kind).await,
         },
@@ -103,7 +103,7 @@ async fn handle_request(
     (response, ConnectionMode::Nothing)
 }
 
-fn rejection_for(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
+fn rejection_response(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
     let (cluster, own, is_removed) = server.with_member(|member| {
         let state = member.state();
         (state.cluster, member.id(), state.members.is_removed(request.from))
@@ -117,9 +117,9 @@ fn rejection_for(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResp
         return Some(PeerResponse::OtherCluster);
     }
     if is_removed {
-        return Some(PeerResponse::Gone);
+        return Some(PeerResponse::Removed);
     }
-    (request.to != own).then_some(PeerResponse::NotMe)
+    (request.to != own).then_some(PeerResponse::Misdirected)
 }
 
 async fn handle_member_request(
@@ -138,8 +138,8 @@ async fn handle_member_request(
                 }
             };
         }
-        RequestKind::Post => return (PeerResponse::Streaming, ConnectionMode::Posts),
-        RequestKind::Copy => return (PeerResponse::Streaming, ConnectionMode::Copy),
+        RequestKind::Pipeline => return (PeerResponse::Streaming, ConnectionMode::Pipeline),
+        RequestKind::Snapshot => return (PeerResponse::Streaming, ConnectionMode::Snapshot),
         RequestKind::Promote(id) => match server.promote_as_leader(id).await {
             Ok(Applied::Members(members)) => PeerResponse::Members(members),
             Ok(_) => {
@@ -153,17 +153,17 @@ async fn handle_member_request(
                 Err(failure) => PeerResponse::Refused(failure),
             }
         }
-        RequestKind::LeaseLeft(id) if server.with_member(Member::is_leader) => {
-            PeerResponse::LeaseLeft(server.with_member_mut(|member, now| member.lease_ttl(id, now)))
+        RequestKind::LeaseTtl(id) if server.with_member(Member::is_leader) => {
+            PeerResponse::LeaseTtl(server.with_member_mut(|member, now| member.lease_ttl(id, now)))
         }
-        RequestKind::LeaseLeft(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
+        RequestKind::LeaseTtl(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
         RequestKind::Hash(revision) => {
             PeerResponse::Hash(server.with_member(|member| member.hash_at_compaction(revision)))
         }
         RequestKind::HashAtRevision(revision) => PeerResponse::HashAtRevision(
             server.with_member(|member| member.hash_at_revision(revision)),
         ),
-        RequestKind::Members | RequestKind::Version => PeerResponse::NotMe,
+        RequestKind::Members | RequestKind::Version => PeerResponse::Misdirected,
     };
     (response, ConnectionMode::Nothing)
 }

@@ -21,7 +21,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use super::{process::Process, server::Server, urls::Url};
 use protocol::{PeerResponse, RequestKind};
 
-pub(super) use dial::request_url;
+pub(super) use dial::send_to_url;
 pub(super) use listener::serve;
 pub(super) use snapshot_transfer::send_if_large as start_large_snapshot;
 
@@ -47,9 +47,9 @@ struct Peer {
     /// Proposals queued until the peer opens its stream. etcd sends these on a separate "pipeline" connection instead.
     early: Vec<OutgoingMessage>,
     /// The peer URLs to dial. Dropping the sender stops the dial task.
-    dialled: watch::Sender<Vec<Url>>,
+    dial_urls: watch::Sender<Vec<Url>>,
     /// Notified when the peer opens its stream to this member.
-    calls: Arc<Notify>,
+    dial_in: Arc<Notify>,
     /// Whether the peer is connected. `None` until the first connection.
     connected: Option<bool>,
 }
@@ -102,17 +102,17 @@ impl Peers {
             if let Some(peer) = table.get_mut(&id) {
                 if peer.urls != urls {
                     peer.urls = urls;
-                    peer.dialled.send_replace(targets);
+                    peer.dial_urls.send_replace(targets);
                 }
                 continue;
             }
-            let (dialled, urls_to_dial) = watch::channel(targets);
-            let calls = Arc::new(Notify::new());
+            let (dial_urls, urls_to_dial) = watch::channel(targets);
+            let dial_in = Arc::new(Notify::new());
             let dialling =
-                dial::maintain_stream(Arc::clone(server), id, urls_to_dial, Arc::clone(&calls));
+                dial::maintain_stream(Arc::clone(server), id, urls_to_dial, Arc::clone(&dial_in));
             server.process().spawn(dialling);
             let peer =
-                Peer { urls, outbox: None, early: Vec::new(), dialled, calls, connected: None };
+                Peer { urls, outbox: None, early: Vec::new(), dial_urls, dial_in, connected: None };
             table.insert(id, peer);
         }
     }
@@ -143,7 +143,7 @@ impl Peers {
     pub(super) async fn send_request(&self, peer: u64, kind: RequestKind) -> Option<PeerResponse> {
         let request = self.build_request(kind, peer);
         for url in self.urls_of(peer) {
-            if let Ok(reply) = request_url(&self.process, &url, &request, self.dial_timeout).await {
+            if let Ok(reply) = send_to_url(&self.process, &url, &request, self.dial_timeout).await {
                 return reply.response();
             }
         }
@@ -174,7 +174,7 @@ impl Peers {
         }
         peer.outbox = Some(outbox);
         peer.connected = Some(true);
-        peer.calls.notify_waiters();
+        peer.dial_in.notify_waiters();
         Some(receiver)
     }
 

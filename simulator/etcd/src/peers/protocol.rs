@@ -18,7 +18,7 @@ pub(crate) enum RequestKind {
     /// Asks the peer to stream its Raft messages on this connection.
     Stream,
     /// Asks the peer to receive the sender's Raft messages on this connection.
-    Post,
+    Pipeline,
     Members,
     Version,
     /// Asks the leader to promote the learner with this ID.
@@ -26,9 +26,9 @@ pub(crate) enum RequestKind {
     /// Asks the leader to renew the lease with this ID.
     RenewLease(i64),
     /// Requests the remaining TTL of the lease with this ID.
-    LeaseLeft(i64),
+    LeaseTtl(i64),
     /// Asks the peer to receive a database snapshot and acknowledge each chunk.
-    Copy,
+    Snapshot,
     /// Requests the KV hash for the compaction at this revision.
     Hash(i64),
     /// Requests the peer's compact revision and its KV hash at this revision.
@@ -42,7 +42,7 @@ pub(crate) enum PeerResponse {
     Members(Vec<PbMember>),
     Version,
     Seconds(i64),
-    LeaseLeft(Option<(i64, i64)>),
+    LeaseTtl(Option<(i64, i64)>),
     Hash(Option<u32>),
     HashAtRevision(Option<(i64, u32)>),
     /// The request was understood and failed.
@@ -50,11 +50,11 @@ pub(crate) enum PeerResponse {
     /// The requester has a different cluster ID.
     OtherCluster,
     /// The requester was removed from the cluster.
-    Gone,
+    Removed,
     /// The requester is not a known member.
     Unknown,
     /// The request was addressed to another member ID, or its kind is unknown.
-    NotMe,
+    Misdirected,
 }
 
 /// The encoded request that opens every peer connection.
@@ -101,10 +101,10 @@ impl PeerRequest {
             RequestKind::Version => (3, 0),
             RequestKind::Promote(id) => (4, id.cast_signed()),
             RequestKind::RenewLease(id) => (5, id),
-            RequestKind::LeaseLeft(id) => (6, id),
-            RequestKind::Copy => (7, 0),
+            RequestKind::LeaseTtl(id) => (6, id),
+            RequestKind::Snapshot => (7, 0),
             RequestKind::Hash(revision) => (8, revision),
-            RequestKind::Post => (9, 0),
+            RequestKind::Pipeline => (9, 0),
             RequestKind::HashAtRevision(revision) => (10, revision),
         };
         Self { kind, argument, cluster, from, to, urls: Vec::new() }
@@ -117,10 +117,10 @@ impl PeerRequest {
             3 => RequestKind::Version,
             4 => RequestKind::Promote(self.argument.cast_unsigned()),
             5 => RequestKind::RenewLease(self.argument),
-            6 => RequestKind::LeaseLeft(self.argument),
-            7 => RequestKind::Copy,
+            6 => RequestKind::LeaseTtl(self.argument),
+            7 => RequestKind::Snapshot,
             8 => RequestKind::Hash(self.argument),
-            9 => RequestKind::Post,
+            9 => RequestKind::Pipeline,
             10 => RequestKind::HashAtRevision(self.argument),
             _ => return None,
         })
@@ -141,7 +141,7 @@ impl PeerReply {
                 reply.numbers = vec![seconds];
                 4
             }
-            PeerResponse::LeaseLeft(left) => {
+            PeerResponse::LeaseTtl(left) => {
                 reply.numbers = left.map_or(Vec::new(), |(left, granted)| vec![left, granted]);
                 5
             }
@@ -161,9 +161,9 @@ impl PeerReply {
             // The requester retries on any other error, so the reason is not encoded.
             PeerResponse::Refused(_) => 14,
             PeerResponse::OtherCluster => 20,
-            PeerResponse::Gone => 21,
+            PeerResponse::Removed => 21,
             PeerResponse::Unknown => 22,
-            PeerResponse::NotMe => 23,
+            PeerResponse::Misdirected => 23,
         };
         reply
     }
@@ -174,7 +174,7 @@ impl PeerReply {
             2 => PeerResponse::Members(self.members.clone()),
             3 => PeerResponse::Version,
             4 => PeerResponse::Seconds(*self.numbers.first()?),
-            5 => PeerResponse::LeaseLeft(
+            5 => PeerResponse::LeaseTtl(
                 self.numbers.first().copied().zip(self.numbers.get(1).copied()),
             ),
             6 => {
@@ -191,9 +191,9 @@ impl PeerReply {
             13 => PeerResponse::Refused(Failure::LeaseNotFound),
             14 => PeerResponse::Refused(Failure::Unhealthy),
             20 => PeerResponse::OtherCluster,
-            21 => PeerResponse::Gone,
+            21 => PeerResponse::Removed,
             22 => PeerResponse::Unknown,
-            23 => PeerResponse::NotMe,
+            23 => PeerResponse::Misdirected,
             _ => return None,
         })
     }
@@ -264,9 +264,9 @@ mod tests {
         }
         for response in [
             PeerResponse::Streaming,
-            PeerResponse::Gone,
-            PeerResponse::LeaseLeft(None),
-            PeerResponse::LeaseLeft(Some((3, 10))),
+            PeerResponse::Removed,
+            PeerResponse::LeaseTtl(None),
+            PeerResponse::LeaseTtl(Some((3, 10))),
             PeerResponse::Hash(Some(u32::MAX)),
             PeerResponse::Refused(Failure::LearnerNotReady),
         ] {

@@ -59,7 +59,7 @@ async fn run_transfer(server: Arc<Server>, message: Message, size: u64) {
 
 async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io::Result<()> {
     let peers = server.peers();
-    let request = peers.build_request(RequestKind::Copy, message.to);
+    let request = peers.build_request(RequestKind::Snapshot, message.to);
     let limit = server.with_member(|member| member.config().peer_dial_timeout());
     let url = peers.urls_of(message.to).into_iter().next().ok_or(io::ErrorKind::NotFound)?;
     let (mut stream, reply) = open_stream(server.process(), &url, &request, limit).await?;

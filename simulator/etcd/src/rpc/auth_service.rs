@@ -109,7 +109,7 @@ impl GrpcApi {
         B: Message + Default + 'static,
     {
         let change = |request: Request<A>| async move {
-            let credentials = self.admit(method, &request)?;
+            let credentials = self.begin_call(method, &request)?;
             let op = Some(op(request.into_inner()));
             self.replicate_as_caller(&credentials, Op::Auth(AuthChange { op })).await?;
             Ok(Response::new(respond(self.header_with_revision())))
@@ -124,7 +124,7 @@ impl GrpcApi {
         request: &Request<T>,
         read: impl FnOnce(&AuthStore, &AuthInfo) -> AuthResult<U>,
     ) -> Result<(Option<PbResponseHeader>, U), Status> {
-        let credentials = self.admit(method, request)?;
+        let credentials = self.begin_call(method, request)?;
         self.server.wait_for_read_index().await?;
         let caller = self.identify_caller(&credentials)?;
         let found = self.with_auth_state(|auth| read(auth, &caller))?;
@@ -282,7 +282,7 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthenticateRequest>,
     ) -> RpcResult<PbAuthenticateResponse> {
-        self.admit("Authenticate", &request)?;
+        self.begin_call("Authenticate", &request)?;
         let PbAuthenticateRequest { name: user, password } = request.into_inner();
         self.server.wait_for_read_index().await?;
         self.with_auth_state(|auth| auth.check_password(&user, &password))?;

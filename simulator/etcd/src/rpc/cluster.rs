@@ -25,7 +25,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberAddRequest>,
     ) -> RpcResult<PbMemberAddResponse> {
-        self.require_root(&self.admit("MemberAdd", &request)?)?;
+        self.require_root(&self.begin_call("MemberAdd", &request)?)?;
         let request = request.into_inner();
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let peer_ur_ls = urls_to_strings(&urls);
@@ -44,7 +44,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberRemoveRequest>,
     ) -> RpcResult<PbMemberRemoveResponse> {
-        self.require_root(&self.admit("MemberRemove", &request)?)?;
+        self.require_root(&self.begin_call("MemberRemove", &request)?)?;
         let id = request.into_inner().id;
         let checked = self.server.with_member_mut(|member, now| member.may_remove(id, now));
         self.trace_rejection("remove", checked)?;
@@ -57,7 +57,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberUpdateRequest>,
     ) -> RpcResult<PbMemberUpdateResponse> {
-        self.require_root(&self.admit("MemberUpdate", &request)?)?;
+        self.require_root(&self.begin_call("MemberUpdate", &request)?)?;
         let request = request.into_inner();
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let member =
@@ -70,7 +70,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberListRequest>,
     ) -> RpcResult<PbMemberListResponse> {
-        let credentials = self.admit("MemberList", &request)?;
+        let credentials = self.begin_call("MemberList", &request)?;
         if request.into_inner().linearizable {
             self.server.wait_for_read_index().await?;
         }
@@ -83,7 +83,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberPromoteRequest>,
     ) -> RpcResult<PbMemberPromoteResponse> {
-        self.require_root(&self.admit("MemberPromote", &request)?)?;
+        self.require_root(&self.begin_call("MemberPromote", &request)?)?;
         let promoted = self.server.promote_learner(request.into_inner().id).await;
         let members = members_from_result(self.trace_rejection("promote", promoted)?)?;
         Ok(Response::new(PbMemberPromoteResponse { header: self.header(), members }))

@@ -17,18 +17,18 @@ use crate::{
 };
 
 /// etcd's estimate of the bytes that a put needs in addition to its key and value.
-const PUT_OVERHEAD: usize = 256;
+const PUT_OVERHEAD_BYTES: usize = 256;
 
 #[tonic::async_trait]
 impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
         let served_by =
             if request.get_ref().serializable { ServedBy::All } else { ServedBy::Voters };
-        let credentials = self.admit_served_by("Range", served_by, &request)?;
+        let credentials = self.begin_call_served_by("Range", served_by, &request)?;
         let request = request.into_inner();
         check_range(&request)?;
         if request.serializable {
-            self.server.wait_for_database().await;
+            self.server.wait_for_defrag().await;
         } else {
             self.server.wait_for_read_index().await?;
         }
@@ -49,16 +49,16 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbRangeRequest>,
     ) -> RpcResult<Self::RangeStreamStream> {
-        self.admit("RangeStream", &request)?;
+        self.begin_call("RangeStream", &request)?;
         Err(Failure::NotModelled("RangeStream").into())
     }
 
     async fn put(&self, request: Request<PbPutRequest>) -> RpcResult<PbPutResponse> {
-        let credentials = self.admit("Put", &request)?;
+        let credentials = self.begin_call("Put", &request)?;
         let request = request.into_inner();
         check_put(&request)?;
         self.server.check_request_size(&request)?;
-        self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD).await?;
+        self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD_BYTES).await?;
         let Applied::Put(mut response) =
             self.replicate_as_caller(&credentials, Op::Put(request)).await?
         else {
@@ -69,7 +69,7 @@ impl PbKvService for GrpcApi {
     }
 
     async fn delete_range(&self, request: Request<PbDeleteRequest>) -> RpcResult<PbDeleteResponse> {
-        let credentials = self.admit("DeleteRange", &request)?;
+        let credentials = self.begin_call("DeleteRange", &request)?;
         let request = request.into_inner();
         if request.key.is_empty() {
             return Err(Failure::EmptyKey.into());
@@ -84,7 +84,7 @@ impl PbKvService for GrpcApi {
     }
 
     async fn txn(&self, request: Request<PbTxnRequest>) -> RpcResult<PbTxnResponse> {
-        let credentials = self.admit("Txn", &request)?;
+        let credentials = self.begin_call("Txn", &request)?;
         let request = request.into_inner();
         let max_ops = self.server.with_member(|member| member.config().max_txn_ops);
         check_txn(&request, max_ops)?;
@@ -113,7 +113,7 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbCompactionRequest>,
     ) -> RpcResult<PbCompactionResponse> {
-        let credentials = self.admit("Compact", &request)?;
+        let credentials = self.begin_call("Compact", &request)?;
         if self.server.with_member(|member| member.quirks().asks_who_looks) {
             self.require_root(&credentials)?;
         }

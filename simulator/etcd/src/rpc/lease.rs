@@ -12,7 +12,7 @@ use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, resul
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
 /// Maximum lease TTL in seconds.
-const MAX_TTL: i64 = 9_000_000_000;
+const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 
 #[tonic::async_trait]
 impl PbLeaseService for GrpcApi {
@@ -20,9 +20,9 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseGrantRequest>,
     ) -> RpcResult<PbLeaseGrantResponse> {
-        self.admit("LeaseGrant", &request)?;
+        self.begin_call("LeaseGrant", &request)?;
         let mut request = request.into_inner();
-        if request.ttl > MAX_TTL {
+        if request.ttl > MAX_TTL_SECONDS {
             return Err(Failure::LeaseTtlTooLarge.into());
         }
         let chosen = self.server.with_member_mut(|member, _| member.generate_lease_id());
@@ -44,7 +44,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseRevokeRequest>,
     ) -> RpcResult<PbLeaseRevokeResponse> {
-        let credentials = self.admit("LeaseRevoke", &request)?;
+        let credentials = self.begin_call("LeaseRevoke", &request)?;
         let op = Op::LeaseRevoke(request.into_inner());
         let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&credentials, op).await?
         else {
@@ -60,7 +60,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<Streaming<PbLeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
-        let credentials = self.admit("LeaseKeepAlive", &request)?;
+        let credentials = self.begin_call("LeaseKeepAlive", &request)?;
         let api = self.clone();
         let responses = request.into_inner().then(move |message| {
             let (api, credentials) = (api.clone(), credentials.clone());
@@ -73,7 +73,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseTimeToLiveRequest>,
     ) -> RpcResult<PbLeaseTimeToLiveResponse> {
-        let credentials = self.admit("LeaseTimeToLive", &request)?;
+        let credentials = self.begin_call("LeaseTimeToLive", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
         self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
@@ -93,7 +93,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseLeasesRequest>,
     ) -> RpcResult<PbLeaseLeasesResponse> {
-        let credentials = self.admit("LeaseLeases", &request)?;
+        let credentials = self.begin_call("LeaseLeases", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let leases = self.server.with_member(|member| {
             let (state, checks_auth) = (member.state(), member.quirks().asks_who_looks);

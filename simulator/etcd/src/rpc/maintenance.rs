@@ -31,13 +31,13 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let credentials = self.admit_served_by("Status", ServedBy::All, &request)?;
+        let credentials = self.begin_call_served_by("Status", ServedBy::All, &request)?;
         self.to_maintenance_status(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
 
     async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
-        let credentials = self.admit("Alarm", &request)?;
+        let credentials = self.begin_call("Alarm", &request)?;
         if request.get_ref().action == 0 {
             self.to_maintenance_status(self.require_authenticated(&credentials))?;
         } else if self.server.with_member(|member| member.quirks().asks_who_looks) {
@@ -55,13 +55,13 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDefragmentRequest>,
     ) -> RpcResult<PbDefragmentResponse> {
-        self.admit_root("Defragment", &request)?;
+        self.begin_root_call("Defragment", &request)?;
         self.server.defragment().await;
         Ok(Response::new(PbDefragmentResponse::default()))
     }
 
     async fn hash(&self, request: Request<PbHashRequest>) -> RpcResult<PbHashResponse> {
-        self.admit_root("Hash", &request)?;
+        self.begin_root_call("Hash", &request)?;
         let header = self.header_with_revision();
         let store_hash = |member: &Member| {
             let store = &member.state().store;
@@ -71,9 +71,9 @@ impl PbMaintenanceService for GrpcApi {
     }
 
     async fn hash_kv(&self, request: Request<PbHashKvRequest>) -> RpcResult<PbHashKvResponse> {
-        self.admit_root("HashKV", &request)?;
+        self.begin_root_call("HashKV", &request)?;
         let requested = request.into_inner().revision;
-        self.server.wait_for_database().await;
+        self.server.wait_for_defrag().await;
         let header = self.header_with_revision();
         let has_revision = self.server.with_member(|member| member.quirks().tells_storage);
         let (revision, compacted, hash) = self.server.with_member(|member| {
@@ -100,9 +100,9 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
-        let credentials = self.admit_served_by("Snapshot", ServedBy::All, &request)?;
+        let credentials = self.begin_call_served_by("Snapshot", ServedBy::All, &request)?;
         self.to_maintenance_status(self.require_root(&credentials))?;
-        self.server.wait_for_database().await;
+        self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
             (
@@ -130,7 +130,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbMoveLeaderRequest>,
     ) -> RpcResult<PbMoveLeaderResponse> {
-        self.admit_root("MoveLeader", &request)?;
+        self.begin_root_call("MoveLeader", &request)?;
         if !self.server.with_member(Member::is_leader) {
             return Err(Failure::NotLeader.into());
         }
@@ -142,7 +142,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDowngradeRequest>,
     ) -> RpcResult<PbDowngradeResponse> {
-        self.admit_root("Downgrade", &request)?;
+        self.begin_root_call("Downgrade", &request)?;
         let request = request.into_inner();
         self.server.wait_for_read_index().await?;
         let (cluster, enabled, is_supported) = self.server.with_member(|member| {
@@ -178,9 +178,9 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Runs the checks of `admit` on a Maintenance call, and also checks that the caller has the root role.
-    fn admit_root<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
-        let credentials = self.admit(method, request)?;
+    /// Runs the checks of `begin_call` on a Maintenance call, and also checks that the caller has the root role.
+    fn begin_root_call<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
+        let credentials = self.begin_call(method, request)?;
         self.to_maintenance_status(self.require_root(&credentials))
     }
 }

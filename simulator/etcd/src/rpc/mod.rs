@@ -81,17 +81,17 @@ impl GrpcApi {
     }
 
     /// Counts and checks a call that only voters serve, and returns the caller's credentials.
-    fn admit<T>(
+    fn begin_call<T>(
         &self,
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.admit_served_by(method, ServedBy::Voters, request)
+        self.begin_call_served_by(method, ServedBy::Voters, request)
     }
 
     /// Counts a call and returns the caller's credentials. Fails if only voters serve the call and this member is a
     /// learner, or if the client set `require-leader` and this member knows no leader.
-    fn admit_served_by<T>(
+    fn begin_call_served_by<T>(
         &self,
         method: &'static str,
         served_by: ServedBy,

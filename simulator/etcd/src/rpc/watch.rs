@@ -36,7 +36,7 @@ impl PbWatchService for GrpcApi {
         &self,
         request: Request<Streaming<PbWatchRequest>>,
     ) -> RpcResult<Self::WatchStream> {
-        let credentials = self.admit("Watch", &request)?;
+        let credentials = self.begin_call("Watch", &request)?;
         let wants_leader = requires_leader(&request);
         let (responses, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
         let session = WatchSession {
@@ -137,7 +137,7 @@ impl WatchSession {
                     progress: create.progress_notify.then_some(true),
                 };
                 self.watchers.insert(id, watcher);
-                self.send_response(PbWatchResponse { created: true, ..response_for(id) }).await?;
+                self.send_response(PbWatchResponse { created: true, ..new_response(id) }).await?;
                 self.send_events(id).await
             }
             Some(PbWatchRequestUnion::CancelRequest(cancel)) => {
@@ -145,11 +145,11 @@ impl WatchSession {
                 if self.watchers.remove(&watch_id).is_none() {
                     return Ok(());
                 }
-                self.send_response(PbWatchResponse { canceled: true, ..response_for(watch_id) })
+                self.send_response(PbWatchResponse { canceled: true, ..new_response(watch_id) })
                     .await
             }
             Some(PbWatchRequestUnion::ProgressRequest(_)) => {
-                self.send_response(response_for(-1)).await
+                self.send_response(new_response(-1)).await
             }
             None => Ok(()),
         }
@@ -170,7 +170,7 @@ impl WatchSession {
 
     async fn reject_watch(&self, cancel_reason: String) -> Result<(), StreamClosed> {
         let response =
-            PbWatchResponse { created: true, canceled: true, cancel_reason, ..response_for(-1) };
+            PbWatchResponse { created: true, canceled: true, cancel_reason, ..new_response(-1) };
         self.send_response(response).await
     }
 
@@ -197,7 +197,7 @@ impl WatchSession {
             }
         }
         for watch_id in due {
-            self.send_response(response_for(watch_id)).await?;
+            self.send_response(new_response(watch_id)).await?;
         }
         Ok(())
     }
@@ -236,7 +236,7 @@ impl WatchSession {
         if watcher.next_revision < compacted {
             self.watchers.remove(&id);
             let response =
-                PbWatchResponse { canceled: true, compact_revision: compacted, ..response_for(id) };
+                PbWatchResponse { canceled: true, compact_revision: compacted, ..new_response(id) };
             return self.send_response(response).await;
         }
         watcher.next_revision = watcher.next_revision.max(now + 1);
@@ -248,7 +248,7 @@ impl WatchSession {
         if let Some(is_idle) = &mut watcher.progress {
             *is_idle = false;
         }
-        self.send_response(PbWatchResponse { events, ..response_for(id) }).await
+        self.send_response(PbWatchResponse { events, ..new_response(id) }).await
     }
 
     async fn send_response(&self, mut response: PbWatchResponse) -> Result<(), StreamClosed> {
@@ -257,7 +257,7 @@ impl WatchSession {
     }
 }
 
-fn response_for(watch_id: i64) -> PbWatchResponse {
+fn new_response(watch_id: i64) -> PbWatchResponse {
     PbWatchResponse { watch_id, ..PbWatchResponse::default() }
 }
 

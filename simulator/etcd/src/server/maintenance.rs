@@ -39,10 +39,10 @@ impl Server {
             (config.compaction, config.compares_hashes)
         });
         match compaction {
-            Some(AutoCompaction::After(period)) => {
+            Some(AutoCompaction::Periodic(period)) => {
                 self.process.spawn(Arc::clone(self).run_periodic_compaction(period));
             }
-            Some(AutoCompaction::Beyond(revisions)) => {
+            Some(AutoCompaction::Revision(revisions)) => {
                 let compacting = Arc::clone(self).run_revision_compaction(revisions);
                 self.process.spawn(compacting);
             }
@@ -155,11 +155,11 @@ impl Server {
             server.with_member_mut(|member, _| member.defragment());
             server.defragmenting.send_replace(false);
         });
-        self.wait_for_database().await;
+        self.wait_for_defrag().await;
     }
 
     /// Waits until no defragmentation is blocking the database. Raft keeps running meanwhile.
-    pub(crate) async fn wait_for_database(&self) {
+    pub(crate) async fn wait_for_defrag(&self) {
         if !*self.defragmenting.borrow() {
             return;
         }

@@ -288,7 +288,7 @@ impl Server {
         {
             let mut member = self.member.lock();
             member.fail_requests();
-            member.close();
+            member.sync_log();
         }
         let server = Arc::clone(self);
         self.process.spawn(async move {

@@ -48,17 +48,17 @@ impl Server {
         // Without a leader, etcd's Raft accepts no proposals, so a timeout is a context deadline error. After the
         // proposal is accepted, it is a request timeout.
         let proposal =
-            self.propose_with_leader(|member| member.propose_as(op.clone(), caller.clone()));
+            self.await_leader_and_propose(|member| member.propose_as(op.clone(), caller.clone()));
         let answer =
             timeout_at(deadline, proposal).await.map_err(|_| Failure::DeadlineExceeded)??;
         let applied = async {
             let answer = answer.await;
-            self.wait_for_database().await;
+            self.wait_for_defrag().await;
             answer
         };
         match timeout_at(deadline, applied).await {
             Ok(answer) => answer.unwrap_or(Err(Failure::Stopped)),
-            Err(_) => Err(self.with_member(|member| member.timeout_reason(started))),
+            Err(_) => Err(self.with_member(|member| member.timeout_error(started))),
         }
     }
 
@@ -67,12 +67,12 @@ impl Server {
         self: &Arc<Self>,
         change: Change,
     ) -> Result<Applied, Failure> {
-        let answer = self.propose_with_leader(|member| member.propose_change(&change)).await?;
+        let answer = self.await_leader_and_propose(|member| member.propose_change(&change)).await?;
         answer.await.unwrap_or(Err(Failure::Stopped))
     }
 
     /// Submits a proposal, first waiting for a leader if there is none.
-    async fn propose_with_leader(
+    async fn await_leader_and_propose(
         self: &Arc<Self>,
         propose: impl Fn(&mut Member) -> Option<Answer<Applied>>,
     ) -> Result<Answer<Applied>, Failure> {
@@ -94,7 +94,7 @@ impl Server {
     /// Whether [`Self::wait_for_read_index`] would succeed immediately.
     pub(crate) fn can_confirm_reads(&self) -> bool {
         let now = self.process.now();
-        self.with_member(|member| member.would_confirm_reads(now))
+        self.with_member(|member| member.can_confirm_reads(now))
     }
 
     /// Waits until this member has applied every write committed before the call, as a linearizable read requires.
@@ -104,7 +104,7 @@ impl Server {
             Ok(answer) => answer.unwrap_or(Err(Failure::Stopped))?,
             Err(_) => return Err(Failure::TimedOut),
         }
-        self.wait_for_database().await;
+        self.wait_for_defrag().await;
         Ok(())
     }
 
@@ -154,8 +154,8 @@ impl Server {
         if self.with_member(Member::is_leader) {
             return Ok(self.with_member_mut(|member, now| member.lease_ttl(id, now)));
         }
-        self.forward_to_leader(RequestKind::LeaseLeft(id), |response| match response {
-            PeerResponse::LeaseLeft(left) => Some(Ok(left)),
+        self.forward_to_leader(RequestKind::LeaseTtl(id), |response| match response {
+            PeerResponse::LeaseTtl(left) => Some(Ok(left)),
             _ => None,
         })
         .await

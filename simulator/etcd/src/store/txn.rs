@@ -137,18 +137,18 @@ impl Store {
 }
 
 /// One entry for a transaction and for each nested one that runs, in execution order: whether its comparisons held.
-type TxnPath = VecDeque<bool>;
+type BranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
-        let mut path = TxnPath::new();
+        let mut path = BranchChoices::new();
         self.plan(request, &mut path)?;
         self.execute(request, &mut path)
     }
 
     /// Evaluates all comparisons and checks everything that can fail, including in nested transactions, before the
     /// first write (`compareToPath` and `checkTxn` in etcd's `txn.go`).
-    fn plan(&self, request: &PbTxnRequest, path: &mut TxnPath) -> Result<(), Failure> {
+    fn plan(&self, request: &PbTxnRequest, path: &mut BranchChoices) -> Result<(), Failure> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         path.push_back(succeeded);
         let branch = if succeeded { &request.success } else { &request.failure };
@@ -169,7 +169,7 @@ impl WriteTxn<'_> {
     fn execute(
         &mut self,
         request: &PbTxnRequest,
-        path: &mut TxnPath,
+        path: &mut BranchChoices,
     ) -> Result<PbTxnResponse, Failure> {
         let succeeded = path.pop_front().expect("`plan` visited every transaction that runs");
         let branch = if succeeded { &request.success } else { &request.failure };
@@ -184,7 +184,7 @@ impl WriteTxn<'_> {
     fn execute_op(
         &mut self,
         op: &PbTxnRequestOp,
-        path: &mut TxnPath,
+        path: &mut BranchChoices,
     ) -> Result<PbResponseOp, Failure> {
         let response = match &op.request {
             Some(Op::RequestRange(range)) => {

@@ -49,7 +49,7 @@ async fn route_request<B>(
     let path = request.uri().path();
     if ["/health", "/livez", "/readyz"].contains(&path) {
         // Each of these probes reads the database, so defragmentation blocks it.
-        server.wait_for_database().await;
+        server.wait_for_defrag().await;
     }
     match path {
         "/health" => handle_health(server, &query, read).await,

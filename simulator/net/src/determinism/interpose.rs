@@ -16,21 +16,21 @@ use std::{cell::Cell, time::Duration};
 use libc::c_long;
 
 thread_local! {
-    static ENTROPY: Cell<Option<u64>> = const { Cell::new(None) };
-    static NOW: Cell<Option<Duration>> = const { Cell::new(None) };
+    static RNG_STATE: Cell<Option<u64>> = const { Cell::new(None) };
+    static SIMULATED_NOW: Cell<Option<Duration>> = const { Cell::new(None) };
     static GETRANDOM_CALLS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Makes this thread derive its entropy from `seed`, and sets its clocks to `now`.
 pub(super) fn enable_on_thread(seed: u64, now: Duration) {
-    ENTROPY.set(Some(seed));
-    NOW.set(Some(now));
+    RNG_STATE.set(Some(seed));
+    SIMULATED_NOW.set(Some(now));
 }
 
 /// Sets this thread's simulated time. Does nothing unless the thread called [`enable_on_thread`].
 pub(super) fn set_now(now: Duration) {
-    if NOW.get().is_some() {
-        NOW.set(Some(now));
+    if SIMULATED_NOW.get().is_some() {
+        SIMULATED_NOW.set(Some(now));
     }
 }
 
@@ -67,7 +67,7 @@ pub(super) unsafe extern "C" fn getrandom(
     flags: libc::c_uint,
 ) -> libc::ssize_t {
     // Thread-locals are unavailable during thread teardown; fall back to the kernel then.
-    let Some(mut state) = ENTROPY.try_with(Cell::get).ok().flatten() else {
+    let Some(mut state) = RNG_STATE.try_with(Cell::get).ok().flatten() else {
         // SAFETY: the caller guarantees that `buffer` is valid for writes of `length` bytes.
         return unsafe {
             libc::syscall(libc::SYS_getrandom, buffer, length, flags) as libc::ssize_t
@@ -83,7 +83,7 @@ pub(super) unsafe extern "C" fn getrandom(
             byte.write(drawn);
         }
     }
-    ENTROPY.set(Some(state));
+    RNG_STATE.set(Some(state));
     GETRANDOM_CALLS.set(GETRANDOM_CALLS.get() + 1);
     length.cast_signed()
 }
@@ -155,7 +155,7 @@ pub(super) unsafe extern "C" fn syscall(
     e: c_long,
     f: c_long,
 ) -> c_long {
-    let is_simulated = || ENTROPY.try_with(Cell::get).ok().flatten().is_some();
+    let is_simulated = || RNG_STATE.try_with(Cell::get).ok().flatten().is_some();
     if number == libc::SYS_getrandom && is_simulated() {
         // SAFETY: the caller guarantees valid `SYS_getrandom` arguments, which `getrandom` takes in the same order.
         return unsafe { getrandom(a as *mut libc::c_void, b as libc::size_t, c as libc::c_uint) }
@@ -182,7 +182,7 @@ pub(super) unsafe extern "C" fn clock_gettime(
     time: *mut libc::timespec,
 ) -> libc::c_int {
     let of_cpu = clock == libc::CLOCK_THREAD_CPUTIME_ID || clock == libc::CLOCK_PROCESS_CPUTIME_ID;
-    match NOW.try_with(Cell::get).ok().flatten() {
+    match SIMULATED_NOW.try_with(Cell::get).ok().flatten() {
         Some(now) if !of_cpu => {
             let tv_sec = libc::time_t::try_from(now.as_secs()).unwrap_or(libc::time_t::MAX);
             let tv_nsec = libc::c_long::from(now.subsec_nanos().cast_signed());

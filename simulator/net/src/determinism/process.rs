@@ -17,7 +17,7 @@ use super::{NotDeterministic, Seed, interpose};
 
 thread_local! {
     /// The next ahash seed for this thread, or `None` outside a simulation.
-    static AHASH_KEYS: Cell<Option<usize>> = const { Cell::new(None) };
+    static NEXT_AHASH_SEED: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
 /// The random source for ahash: a counter on simulation threads, and std's random keys elsewhere.
@@ -25,9 +25,9 @@ struct AhashSource;
 
 impl ahash::random_state::RandomSource for AhashSource {
     fn gen_hasher_seed(&self) -> usize {
-        match AHASH_KEYS.get() {
+        match NEXT_AHASH_SEED.get() {
             Some(drawn) => {
-                AHASH_KEYS.set(Some(drawn.wrapping_add(0x9E37_79B9)));
+                NEXT_AHASH_SEED.set(Some(drawn.wrapping_add(0x9E37_79B9)));
                 drawn
             }
             None => usize::try_from(RandomState::new().hash_one(0_u64)).unwrap_or_default(),
@@ -36,8 +36,8 @@ impl ahash::random_state::RandomSource for AhashSource {
 }
 
 pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
-    static IN_TIME: OnceLock<bool> = OnceLock::new();
-    let in_time = IN_TIME.get_or_init(|| {
+    static WAS_SEEDED: OnceLock<bool> = OnceLock::new();
+    let in_time = WAS_SEEDED.get_or_init(|| {
         let set = ahash::random_state::set_random_source(AhashSource).is_ok();
         // The first `RandomState` initializes ahash's process-wide keys, so create it with fixed entropy.
         let sealed = thread::spawn(|| {
@@ -54,7 +54,7 @@ pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
 pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     let alone = || {
         interpose::enable_on_thread(0, Duration::ZERO);
-        AHASH_KEYS.set(Some(0));
+        NEXT_AHASH_SEED.set(Some(0));
         init()
     };
     let result = thread::scope(|scope| scope.spawn(alone).join());
@@ -68,7 +68,7 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
         return Err(NotDeterministic::TokioUnstable);
     }
     interpose::enable_on_thread(seed.derive("entropy").0, epoch);
-    AHASH_KEYS.set(Some(0));
+    NEXT_AHASH_SEED.set(Some(0));
     fastrand::seed(seed.derive("fastrand").0);
     let before = interpose::getrandom_calls();
     let _keys = RandomState::new();

@@ -171,7 +171,7 @@ impl Net for LoopbackNet {
         }
         if death == Death::Node {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
-            self.shared.links.mute_peer(host);
+            self.shared.links.stop_reads_from(host);
         }
         self.shared.hosts.end_boot(host);
         self.shared.links.close_host_sockets(host);
@@ -179,12 +179,12 @@ impl Net for LoopbackNet {
     }
 
     fn pause(&self, host: HostId) {
-        self.shared.hosts.freeze(host);
+        self.shared.hosts.pause(host);
         self.record_trace(format_args!("{} frozen", self.shared.hosts.name(host)));
     }
 
     fn resume(&self, host: HostId) {
-        self.shared.hosts.thaw(host);
+        self.shared.hosts.resume(host);
         self.record_trace(format_args!("{} thawed", self.shared.hosts.name(host)));
     }
 
@@ -201,7 +201,7 @@ impl Net for LoopbackNet {
 
     fn is_whole(&self) -> bool {
         let faults = self.shared.faults.borrow();
-        faults.cut.is_empty() && faults.lost.is_empty() && !self.shared.hosts.any_frozen()
+        faults.cut.is_empty() && faults.lost.is_empty() && !self.shared.hosts.any_paused()
     }
 }
 
@@ -237,7 +237,7 @@ impl Shared {
         self.faults.borrow().is_blocked(from, to)
     }
 
-    fn is_lost(&self, host: HostId) -> bool {
+    fn is_node_lost(&self, host: HostId) -> bool {
         self.faults.borrow().lost.contains(&host)
     }
 }

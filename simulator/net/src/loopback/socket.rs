@@ -52,12 +52,13 @@ impl SocketRegistry {
 
     /// Closes all sockets of `host`. Peers see a connection reset.
     pub(super) fn close_host_sockets(&self, host: HostId) {
-        self.open_sockets().iter().filter(|it| it.host() == host).for_each(|it| it.end());
+        self.open_sockets().iter().filter(|it| it.host() == host).for_each(|it| it.abort());
     }
 
     /// Permanently stops reads on all existing connections to `peer`.
-    pub(super) fn mute_peer(&self, peer: HostId) {
-        self.open_sockets().iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.mute());
+    pub(super) fn stop_reads_from(&self, peer: HostId) {
+        let sockets = self.open_sockets();
+        sockets.iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.stop_reads());
     }
 
     pub(super) fn wake_all(&self) {
@@ -68,17 +69,17 @@ impl SocketRegistry {
 trait Socket: Send + Sync {
     fn host(&self) -> HostId;
     fn peer(&self) -> Option<HostId>;
-    fn end(&self);
-    fn mute(&self);
+    fn abort(&self);
+    fn stop_reads(&self);
     fn wake(&self);
 }
 
 /// A socket that can be closed abruptly, as when its process is killed.
-trait Close: Send {
+trait AbruptClose: Send {
     fn close(self);
 }
 
-impl Close for TcpStream {
+impl AbruptClose for TcpStream {
     /// Sends RST instead of FIN, as the kernel does for a killed process with unread data.
     fn close(self) {
         // If this fails the peer sees a FIN, which a killed process can also cause.
@@ -86,7 +87,7 @@ impl Close for TcpStream {
     }
 }
 
-impl Close for TcpListener {
+impl AbruptClose for TcpListener {
     fn close(self) {}
 }
 
@@ -100,7 +101,7 @@ struct TrackedSocket<T> {
     waiting: Mutex<Vec<Waker>>,
 }
 
-impl<T: Close + 'static> TrackedSocket<T> {
+impl<T: AbruptClose + 'static> TrackedSocket<T> {
     fn new(shared: Arc<Shared>, boot: Boot, peer: Option<HostId>, inner: T) -> Arc<Self> {
         let open = Arc::new(Self {
             shared: Arc::clone(&shared),
@@ -124,7 +125,7 @@ impl<T: Close + 'static> TrackedSocket<T> {
     ) -> Poll<io::Result<R>> {
         match self.shared.hosts.run_state(self.boot, context) {
             RunState::Open => {}
-            RunState::Frozen => return Poll::Pending,
+            RunState::Paused => return Poll::Pending,
             RunState::Dead => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         }
         let result = match self.inner.lock().as_mut() {
@@ -151,7 +152,7 @@ impl<T: Close + 'static> TrackedSocket<T> {
     }
 }
 
-impl<T: Close> Socket for TrackedSocket<T> {
+impl<T: AbruptClose> Socket for TrackedSocket<T> {
     fn host(&self) -> HostId {
         self.boot.host
     }
@@ -160,14 +161,14 @@ impl<T: Close> Socket for TrackedSocket<T> {
         self.peer
     }
 
-    fn end(&self) {
+    fn abort(&self) {
         if let Some(inner) = self.inner.lock().take() {
             inner.close();
         }
         self.wake();
     }
 
-    fn mute(&self) {
+    fn stop_reads(&self) {
         self.muted.store(true, Ordering::Relaxed);
     }
 
@@ -197,10 +198,10 @@ impl LoopbackStream {
         if !self.0.muted.load(Ordering::Relaxed) {
             return None;
         }
-        if self.0.shared.is_lost(peer) {
+        if self.0.shared.is_node_lost(peer) {
             return Some(Ok(length));
         }
-        self.0.end();
+        self.0.abort();
         Some(Err(io::ErrorKind::ConnectionReset.into()))
     }
 }

@@ -181,7 +181,7 @@ impl SimNet {
         let passes = self.shared.with_switch(|switch| {
             switch.links.can_reach(from_ip, to_ip) && switch.links.can_reach(to_ip, from_ip)
         });
-        passes && !self.shared.hosts.is_frozen(to)
+        passes && !self.shared.hosts.is_paused(to)
     }
 
     /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
@@ -285,12 +285,12 @@ impl Net for SimNet {
     }
 
     fn pause(&self, host: HostId) {
-        self.shared.hosts.freeze(host);
+        self.shared.hosts.pause(host);
         self.shared.record_trace(format_args!("{} frozen", self.shared.hosts.name(host)));
     }
 
     fn resume(&self, host: HostId) {
-        self.shared.hosts.thaw(host);
+        self.shared.hosts.resume(host);
         self.shared.record_trace(format_args!("{} thawed", self.shared.hosts.name(host)));
     }
 
@@ -322,7 +322,7 @@ impl Net for SimNet {
 
     fn is_whole(&self) -> bool {
         self.shared.with_switch(|switch| switch.links.is_fault_free())
-            && !self.shared.hosts.any_frozen()
+            && !self.shared.hosts.any_paused()
     }
 }
 

@@ -44,7 +44,7 @@ impl<S> KernelSocket<S> {
     fn poll_runnable(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         match self.shared.hosts.run_state(self.boot, context) {
             RunState::Open => Poll::Ready(Ok(())),
-            RunState::Frozen => Poll::Pending,
+            RunState::Paused => Poll::Pending,
             RunState::Dead => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         }
     }
@@ -71,7 +71,7 @@ impl Shared {
     fn poll_can_open(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             RunState::Open => Poll::Ready(()),
-            RunState::Frozen | RunState::Dead => Poll::Pending,
+            RunState::Paused | RunState::Dead => Poll::Pending,
         }
     }
 }

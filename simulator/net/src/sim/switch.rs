@@ -98,7 +98,7 @@ impl Switch {
         }
         match self.workarounds.on_arrival(&packet) {
             ArrivalAction::Deliver => {}
-            ArrivalAction::CompleteFirst(acknowledgement) => self.guard.deliver(acknowledgement),
+            ArrivalAction::AckFirst(acknowledgement) => self.guard.deliver(acknowledgement),
             ArrivalAction::ResetBoth((local, peer)) => {
                 self.links.send(now, reset_packet(local, peer));
                 return self.guard.deliver(reset_packet(peer, local));

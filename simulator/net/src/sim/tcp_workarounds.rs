@@ -20,7 +20,7 @@ pub(super) enum ArrivalAction {
     ResetBoth(Connection),
     /// The packet is a RST for a half-open connection, so deliver this ACK first to complete the handshake. The
     /// listener then accepts the connection, which fails. Otherwise turmoil-net would leak it and its port.
-    CompleteFirst(Packet),
+    AckFirst(Packet),
 }
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl TcpWorkarounds {
         if segment.flags.rst {
             let Some(ack) = handshake else { return ArrivalAction::Deliver };
             let flags = TcpFlags { ack: true, ..TcpFlags::default() };
-            return ArrivalAction::CompleteFirst(empty_tcp_packet(peer, local, ack, flags));
+            return ArrivalAction::AckFirst(empty_tcp_packet(peer, local, ack, flags));
         }
         if !segment.payload.is_empty() && self.closed.remove(&connection) {
             return ArrivalAction::ResetBoth(connection);
@@ -172,7 +172,7 @@ mod tests {
         workarounds.on_send(&syn_packet(local, peer, true));
         assert!(workarounds.is_half_open(&(local, peer)));
         let action = workarounds.on_arrival(&reset_packet(peer, local));
-        assert!(matches!(action, ArrivalAction::CompleteFirst(_)));
+        assert!(matches!(action, ArrivalAction::AckFirst(_)));
         assert_eq!(workarounds.on_arrival(&reset_packet(peer, local)), ArrivalAction::Deliver);
     }
 
@@ -186,7 +186,7 @@ mod tests {
         workarounds.on_send(&syn_packet(local, peer, true));
         workarounds.on_flush();
         assert!(!workarounds.is_early_reset(&reset));
-        assert!(matches!(workarounds.on_arrival(&reset), ArrivalAction::CompleteFirst(_)));
+        assert!(matches!(workarounds.on_arrival(&reset), ArrivalAction::AckFirst(_)));
     }
 
     #[test]

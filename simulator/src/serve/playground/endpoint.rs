@@ -22,10 +22,10 @@ use crate::{
 };
 
 /// The advice for users who try to reach a member in a way that is not simulated.
-pub(super) const USE_SHELL: &str =
+pub(super) const USE_SHELL_HINT: &str =
     "to run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
 
-const PIPE_BYTES: usize = 64 << 10;
+const PIPE_BUFFER_BYTES: usize = 64 << 10;
 
 type ResponseBody = Either<Incoming, Full<Bytes>>;
 
@@ -85,7 +85,7 @@ impl ApiEndpoint {
                 Ok(response.map(Either::Right))
             }
             [_, verb @ ("exec" | "attach")] => Err(ApiError::bad_request(format!(
-                "the playground does not support `kubectl {verb}`; {USE_SHELL}"
+                "the playground does not support `kubectl {verb}`; {USE_SHELL_HINT}"
             ))),
             [] | [_] => self.proxy(request).await.map(warn_about_new_pod),
             _ => self.proxy(request).await,
@@ -94,7 +94,7 @@ impl ApiEndpoint {
 
     /// Sends the request to the API server over a connection of its own, and streams the response back.
     async fn proxy(&self, request: Request<Incoming>) -> Result<Response<ResponseBody>, ApiError> {
-        let (near, far) = tokio::io::duplex(PIPE_BYTES);
+        let (near, far) = tokio::io::duplex(PIPE_BUFFER_BYTES);
         // If the API server is gone, the request fails below.
         let _ = self.api_server.send(Stream::new(far));
         let exchange = async {
@@ -122,7 +122,7 @@ fn may_come_from_web_page(headers: &HeaderMap) -> bool {
 /// Adds a warning for kubectl to print when a pod is created. Most pods cannot start, and their error does not say why.
 fn warn_about_new_pod(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
-        "299 - \"pods in the playground can run only etcd and backup agents; {USE_SHELL}\""
+        "299 - \"pods in the playground can run only etcd and backup agents; {USE_SHELL_HINT}\""
     );
     if response.status() == StatusCode::CREATED
         && let Ok(warning) = HeaderValue::try_from(warning)

@@ -20,7 +20,7 @@ use tokio_tungstenite::{
     tungstenite::{self, Message, handshake::derive_accept_key, protocol::Role},
 };
 
-use super::endpoint::USE_SHELL;
+use super::endpoint::USE_SHELL_HINT;
 use crate::{
     kubernetes::api::{ApiError, resource::PODS},
     net::{BoxFuture, Stream},
@@ -30,7 +30,7 @@ use crate::{
 const PROTOCOL: &str = "v4.channel.k8s.io";
 const DATA_CHANNEL: u8 = 0;
 const ERROR_CHANNEL: u8 = 1;
-const READ_BYTES: usize = 32 << 10;
+const READ_BUFFER_BYTES: usize = 32 << 10;
 /// The time that a client has to acknowledge the end of the stream.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -43,15 +43,15 @@ pub(super) fn accept(
     pod: &str,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, ApiError> {
-    let accept_key = negotiate(request.headers())?;
+    let accept_key = negotiate_websocket(request.headers())?;
     let port = parse_port(request.uri().query().unwrap_or_default())?;
     let connection = connect_to_pod(sim, namespace, pod, port)?;
     tokio::spawn(async move {
         let Ok(upgraded) = hyper::upgrade::on(request).await else { return };
         let mut socket = Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
         // An error means that the client is gone.
-        let _ = forward(&mut socket, port, connection).await;
-        let _ = timeout(CLOSE_TIMEOUT, close(socket)).await;
+        let _ = forward_port(&mut socket, port, connection).await;
+        let _ = timeout(CLOSE_TIMEOUT, close_and_drain(socket)).await;
     });
     let response = Response::builder()
         .status(StatusCode::SWITCHING_PROTOCOLS)
@@ -64,7 +64,7 @@ pub(super) fn accept(
 }
 
 /// Returns the `Sec-WebSocket-Accept` value. Fails unless the client offers [`PROTOCOL`]; kubectl offers only SPDY.
-fn negotiate(headers: &HeaderMap) -> Result<String, ApiError> {
+fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
     match headers.get(header::SEC_WEBSOCKET_KEY) {
@@ -72,7 +72,7 @@ fn negotiate(headers: &HeaderMap) -> Result<String, ApiError> {
             Ok(derive_accept_key(key.as_bytes()))
         }
         _ => Err(ApiError::bad_request(format!(
-            "the playground does not support `kubectl port-forward` (SPDY); {USE_SHELL}"
+            "the playground does not support `kubectl port-forward` (SPDY); {USE_SHELL_HINT}"
         ))),
     }
 }
@@ -112,17 +112,19 @@ fn connect_to_pod(
     }))
 }
 
-async fn forward(
+async fn forward_port(
     socket: &mut Socket,
     port: u16,
     connection: BoxFuture<io::Result<Stream>>,
 ) -> tungstenite::Result<()> {
     for channel in [DATA_CHANNEL, ERROR_CHANNEL] {
-        socket.send(message(channel, &port.to_le_bytes())).await?;
+        socket.send(channel_message(channel, &port.to_le_bytes())).await?;
     }
     match connection.await {
         Ok(stream) => relay(socket, stream).await,
-        Err(error) => socket.send(message(ERROR_CHANNEL, error.to_string().as_bytes())).await,
+        Err(error) => {
+            socket.send(channel_message(ERROR_CHANNEL, error.to_string().as_bytes())).await
+        }
     }
 }
 
@@ -141,11 +143,11 @@ async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
         Ok(())
     };
     let downstream = async {
-        let mut buffer = vec![0; READ_BYTES];
+        let mut buffer = vec![0; READ_BUFFER_BYTES];
         loop {
             match from_pod.read(&mut buffer).await? {
                 0 => return Ok(()),
-                length => to_client.send(message(DATA_CHANNEL, &buffer[..length])).await?,
+                length => to_client.send(channel_message(DATA_CHANNEL, &buffer[..length])).await?,
             }
         }
     };
@@ -156,11 +158,11 @@ async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
 }
 
 /// Closes the socket and reads what is left: unread data would cause a TCP reset, which can discard the last message.
-async fn close(mut socket: Socket) {
+async fn close_and_drain(mut socket: Socket) {
     let _ = socket.close(None).await;
     while let Some(Ok(_)) = socket.next().await {}
 }
 
-fn message(channel: u8, data: &[u8]) -> Message {
+fn channel_message(channel: u8, data: &[u8]) -> Message {
     Message::binary([&[channel], data].concat())
 }
