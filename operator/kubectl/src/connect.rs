@@ -136,10 +136,10 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
     let server = &config.cluster_url;
     let selected = own_proxy.or_else(|| {
         let (scheme, host) = (server.scheme_str()?, server.host()?);
-        proxy::select_from_env(scheme, host, server.port_u16(), |name| env::var(name).ok())
+        proxy::proxy_from_env(scheme, host, server.port_u16(), |name| env::var(name).ok())
     });
     config.proxy_url = match selected {
-        Some(url) => Some(proxy::normalize(&url)?.parse().map_err(|_| proxy::InvalidProxy)?),
+        Some(url) => Some(proxy::normalize_proxy_url(&url)?.parse().map_err(|_| proxy::InvalidProxy)?),
         None => None,
     };
     Ok(())

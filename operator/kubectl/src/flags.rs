@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use kubectl_etcd::connect;
 use operator::cluster::identity::DEFAULT_DOMAIN;
 
-const EXAMPLES: &str = "\
+const HELP_EXAMPLES: &str = "\
 Examples:
   kubectl etcd status -A                                   list all clusters, unhealthy ones first
   kubectl etcd status demo                                 show a cluster's problems and next steps
@@ -17,7 +17,7 @@ Examples:
 
 /// Machine-readable output format.
 #[derive(Clone, Copy, ValueEnum)]
-pub(crate) enum Output {
+pub(crate) enum OutputFormat {
     Json,
 }
 
@@ -58,7 +58,7 @@ fn kube_as_arg() -> Arg {
 ///
 /// The plugin uses your kubeconfig and needs no permissions beyond your own.
 #[derive(Parser)]
-#[command(name = "kubectl-etcd", bin_name = "kubectl etcd", version, after_help = EXAMPLES)]
+#[command(name = "kubectl-etcd", bin_name = "kubectl etcd", version, after_help = HELP_EXAMPLES)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -118,7 +118,7 @@ pub(crate) enum Command {
         all_namespaces: bool,
         /// Print JSON: the status and, for a named cluster, the live state of each member.
         #[arg(long, short, value_enum)]
-        output: Option<Output>,
+        output: Option<OutputFormat>,
     },
     /// List a cluster's members with their role, health, version, database size and node.
     Members {

@@ -48,13 +48,13 @@ pub async fn fence(
 ) -> Result<String, PluginError> {
     for _ in 0..MAX_FENCE_ATTEMPTS {
         let cluster = session.get_cluster(name).await?;
-        let (member, fenced) = edit_fenced_members(&cluster, member, stop)?;
+        let (member, fenced) = new_fence_annotation(&cluster, member, stop)?;
         let (api, value) = (session.api(), Some(fenced.as_str()).filter(|it| !it.is_empty()));
         let written = annotate_if_unchanged(&api, &cluster, FENCED_ANNOTATION, value).await;
         if !written.map_err(kube_error(format!("annotate EtcdCluster {name}")))? {
             continue;
         }
-        let later = paused_suffix(&cluster);
+        let later = note_if_paused(&cluster);
         let unfence = session.format_command("unfence", &format!("{name} {member}"));
         return Ok(match stop {
             true => format!(
@@ -68,7 +68,7 @@ pub async fn fence(
 }
 
 /// Returns the member's name, and the value of the fencing annotation with that member added or removed.
-fn edit_fenced_members(
+fn new_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,
     stop: bool,
@@ -95,7 +95,7 @@ fn edit_fenced_members(
 }
 
 /// Returns a message suffix saying that the action is deferred, if the cluster is paused.
-fn paused_suffix(cluster: &EtcdCluster) -> &'static str {
+fn note_if_paused(cluster: &EtcdCluster) -> &'static str {
     if cluster.is_paused() { ", once the cluster is resumed" } else { "" }
 }
 
@@ -136,7 +136,7 @@ pub async fn restart(
         let written = pods.patch(pod, &plugin_patch_params(), &patch).await;
         written.map_err(kube_error(format!("annotate pod {pod}")))?;
     }
-    let later = paused_suffix(&cluster);
+    let later = note_if_paused(&cluster);
     Ok(match asked.as_slice() {
         [] => format!("{name} has no pods to restart\n"),
         [one] => format!("{one} will restart as soon as the cluster can tolerate it{later}\n"),

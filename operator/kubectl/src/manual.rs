@@ -22,9 +22,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Fails if no section matches. The error lists the known names.
 pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     let found =
-        sections().find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(name)));
+        runbook_sections().find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {
-        let mut all: Vec<&str> = sections().flat_map(section_keywords).collect();
+        let mut all: Vec<&str> = runbook_sections().flat_map(section_keywords).collect();
         all.sort_unstable();
         let all = all.join(", ");
         PluginError::Refused(format!(
@@ -63,10 +63,10 @@ pub fn with_absolute_links(section: &str) -> String {
 /// Whether a runbook has a section for this reason or alert.
 #[must_use]
 pub fn has_section(name: &str) -> bool {
-    sections().any(|text| section_keywords(text).any(|it| it == name))
+    runbook_sections().any(|text| section_keywords(text).any(|it| it == name))
 }
 
-fn sections() -> impl Iterator<Item = &'static str> {
+fn runbook_sections() -> impl Iterator<Item = &'static str> {
     RUNBOOKS.into_iter().flat_map(|(_, text)| text.split("\n## ").skip(1)).map(str::trim_end)
 }
 
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn every_rewritten_link_names_a_file_of_the_repository() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let text: String = sections().map(with_absolute_links).collect();
+        let text: String = runbook_sections().map(with_absolute_links).collect();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
         let files: Vec<&str> = links.filter(|link| !link.starts_with("http")).collect();
         assert!(files.len() > 10, "{files:?}");

@@ -129,12 +129,12 @@ fn pod_reference(identity: &ClusterIdentity, member: &str) -> ObjectReference {
 }
 
 /// The maximum length of an event's note in bytes (`NoteLengthLimit` in Kubernetes).
-const MAX_NOTE_BYTES: usize = 1024;
+const MAX_EVENT_NOTE_BYTES: usize = 1024;
 
 /// Truncates `note` to the length that an event allows. The conditions carry the full text.
 fn truncate_note(mut note: String) -> String {
-    if note.len() > MAX_NOTE_BYTES {
-        let longest = MAX_NOTE_BYTES - '\u{2026}'.len_utf8();
+    if note.len() > MAX_EVENT_NOTE_BYTES {
+        let longest = MAX_EVENT_NOTE_BYTES - '\u{2026}'.len_utf8();
         let end = (0..=longest).rev().find(|end| note.is_char_boundary(*end));
         note.truncate(end.unwrap_or(0));
         note.push('\u{2026}');
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_long_note_is_truncated_at_a_char_boundary() {
         assert_eq!(truncate_note("short".to_owned()), "short");
-        let long = truncate_note("\u{fc}".repeat(MAX_NOTE_BYTES));
-        assert!(long.len() <= MAX_NOTE_BYTES && long.ends_with("\u{fc}\u{2026}"), "{long}");
+        let long = truncate_note("\u{fc}".repeat(MAX_EVENT_NOTE_BYTES));
+        assert!(long.len() <= MAX_EVENT_NOTE_BYTES && long.ends_with("\u{fc}\u{2026}"), "{long}");
     }
 }

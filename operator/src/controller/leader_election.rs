@@ -50,7 +50,7 @@ struct LeaseTimings {
 }
 
 /// Timings for a responsive API server.
-const FAST_TIMINGS: LeaseTimings = LeaseTimings {
+const DEFAULT_LEASE_TIMINGS: LeaseTimings = LeaseTimings {
     duration: LEASE_DURATION,
     renew_every: RENEW_INTERVAL,
     renew_within: RENEW_TIMEOUT,
@@ -58,14 +58,14 @@ const FAST_TIMINGS: LeaseTimings = LeaseTimings {
 };
 
 /// Timings for a slow API server, on which the fast timings would never elect a leader. Close to client-go's defaults.
-const SLOW_TIMINGS: LeaseTimings = LeaseTimings {
+const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     duration: Duration::from_secs(20),
     renew_every: Duration::from_secs(5),
     renew_within: Duration::from_secs(17),
     request: Duration::from_secs(5),
 };
 
-/// A response that takes this long selects [`SLOW_TIMINGS`]. One that takes at most a quarter selects the fast timings.
+/// A response that takes this long selects [`SLOW_API_TIMINGS`]. One that takes at most a quarter selects the fast timings.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -147,7 +147,7 @@ impl LeaderElector {
     }
 
     fn current_timings(&self) -> LeaseTimings {
-        if self.is_slow.load(Ordering::Relaxed) { SLOW_TIMINGS } else { FAST_TIMINGS }
+        if self.is_slow.load(Ordering::Relaxed) { SLOW_API_TIMINGS } else { DEFAULT_LEASE_TIMINGS }
     }
 
     pub(crate) async fn acquire(&self) -> HeldLease {
@@ -201,7 +201,7 @@ impl LeaderElector {
             spec.holder_identity = None;
             spec.renew_time = Some(self.now());
         }
-        match self.replace(&object, held.timings.request).await {
+        match self.replace_lease(&object, held.timings.request).await {
             Ok(_) => info!(lease = self.config.name, "released the leader election lease"),
             Err(failed) => warn!(
                 lease = self.config.name,
@@ -220,7 +220,7 @@ impl LeaderElector {
     ) -> Result<Option<Object>, LeaseRequestError> {
         let found =
             self.timed_request(timings.request, self.api.get_opt(&self.config.name)).await?;
-        let Some(mut object) = found else { return ignore_conflict(self.create(timings).await) };
+        let Some(mut object) = found else { return ignore_conflict(self.create_lease(timings).await) };
         let spec = object.spec.get_or_insert_default();
         let holder = spec.holder_identity.clone().filter(|it| !it.is_empty());
         let ours = holder.as_ref() == Some(&self.config.identity);
@@ -240,7 +240,7 @@ impl LeaderElector {
             info!(lease = self.config.name, holder, "the previous leader's lease has expired");
         }
         self.set_holder(object.spec.get_or_insert_default(), timings, !ours);
-        ignore_conflict(self.replace(&object, timings.request).await)
+        ignore_conflict(self.replace_lease(&object, timings.request).await)
     }
 
     /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, the
@@ -256,7 +256,7 @@ impl LeaderElector {
             let mut object = held.object.clone();
             self.set_holder(object.spec.get_or_insert_default(), timings, false);
             let left = timings.request.min(until - sent);
-            match self.replace(&object, left).await {
+            match self.replace_lease(&object, left).await {
                 Ok(object) => {
                     held.object = object;
                     held.timings = timings;
@@ -299,7 +299,7 @@ impl LeaderElector {
         Ok(())
     }
 
-    async fn create(&self, timings: LeaseTimings) -> Result<Object, LeaseRequestError> {
+    async fn create_lease(&self, timings: LeaseTimings) -> Result<Object, LeaseRequestError> {
         let mut spec = LeaseSpec::default();
         self.set_holder(&mut spec, timings, true);
         let object = Object {
@@ -310,7 +310,7 @@ impl LeaderElector {
         self.timed_request(timings.request, self.api.create(&params, &object)).await
     }
 
-    async fn replace(
+    async fn replace_lease(
         &self,
         object: &Object,
         within: Duration,
@@ -395,7 +395,7 @@ mod tests {
         let config = LeaderElectionConfig { namespace, name, identity };
         let elector = LeaderElector::new(&backend, config, Metrics::default());
         let (until, _) = watch::channel(Instant::now() + RENEW_TIMEOUT);
-        let mut held = HeldLease { object: Object::default(), timings: FAST_TIMINGS, until };
+        let mut held = HeldLease { object: Object::default(), timings: DEFAULT_LEASE_TIMINGS, until };
         assert!(matches!(elector.renew(&mut held).await, Err(LeadershipLost::NotRenewed { .. })));
         assert!((2..=20).contains(&REQUESTS.load(Ordering::Relaxed)), "{REQUESTS:?}");
     }

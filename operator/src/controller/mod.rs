@@ -180,13 +180,13 @@ pub async fn run(
 
 /// Erases the future's type, so that the controller is compiled here once, and not again in each calling crate.
 #[inline(never)]
-fn run_boxed(backend: Backend, options: Options, shutdown: Shutdown) -> BoxFuture<'static, ()> {
-    Box::pin(run_until(backend, options, shutdown))
+fn run_boxed(backend: Backend, options: Options, shutdown: ShutdownFuture) -> BoxFuture<'static, ()> {
+    Box::pin(run_until_shutdown(backend, options, shutdown))
 }
 
-type Shutdown = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
+type ShutdownFuture = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
 
-async fn run_until(backend: Backend, options: Options, shutdown: Shutdown) {
+async fn run_until_shutdown(backend: Backend, options: Options, shutdown: ShutdownFuture) {
     let shutdown = shutdown.shared();
     for place in options.split_by_namespace() {
         tokio::select! {
@@ -320,7 +320,7 @@ async fn run_in_namespace<F>(
     info!("watching EtcdClusters");
     let orphans = users::report_orphaned_users(Arc::clone(&context));
     let stopped = stopped_members::report_stopped_members(Arc::clone(&context), watches.touched);
-    let clusters = controller.run(reconcile, on_error, context).for_each(|_| async {});
+    let clusters = controller.run(reconcile, requeue_after_error, context).for_each(|_| async {});
     let backups = backups::run(backup_watches, for_backups, shutdown.clone());
     let reconciles = join(clusters, backups);
     let deadline = shutdown.then(|()| tokio::time::sleep(SHUTDOWN_GRACE_PERIOD));
@@ -354,7 +354,7 @@ async fn reconcile(
 }
 
 /// Requeues a failed reconcile with a delay that grows with consecutive failures.
-fn on_error(
+fn requeue_after_error(
     cluster: Arc<EtcdCluster>,
     failed: &ReconcileFailed,
     context: Arc<ReconcileContext>,

@@ -44,7 +44,7 @@ impl ReconcileRound<'_> {
         mut objects: ClusterObjects,
     ) -> Result<ControlFlow<NextRound, Observation>, ReconcileFailed> {
         let began = Instant::now();
-        let has_live_pods = self.add_remembered_state(&mut objects.observed);
+        let has_live_pods = self.add_state_from_earlier_rounds(&mut objects.observed);
         if !self.desired.deleting {
             self.apply_retention_policy(&mut objects).await?;
             let can_create_pods = self.observe_kubernetes(&mut objects).await?;
@@ -54,7 +54,7 @@ impl ReconcileRound<'_> {
         }
         let ClusterObjects { observed, live } = objects;
         let observed = self.observe_members(observed).await;
-        Ok(match self.check_observation(observed, has_live_pods).await {
+        Ok(match self.discard_if_outdated(observed, has_live_pods).await {
             Some(observed) => ControlFlow::Continue(Observation { observed, live, began }),
             None => ControlFlow::Break(NextRound::Now),
         })
@@ -62,7 +62,7 @@ impl ReconcileRound<'_> {
 
     /// Adds the last written status, the certificates and the corruption verdict to `observed`. If the previous round
     /// listed the pods from the API server, also replaces the cached pods with those and returns `true`.
-    fn add_remembered_state(&mut self, observed: &mut Observed) -> bool {
+    fn add_state_from_earlier_rounds(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         observed.certificates = self.certificates.state.clone();
         observed.corruption = self.context.memory.cached_corruption_verdict(self.cluster);
@@ -78,7 +78,7 @@ impl ReconcileRound<'_> {
         context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting = context.memory.is_compacting(self.cluster, &observed.databases);
         if let Some(host) =
-            observed.others.host.as_mut().filter(|_| context.old_crd.is_first_release())
+            observed.others.host.as_mut().filter(|_| context.old_crd.is_first_release_crd())
         {
             // The older CRD has no field in which to record the external members' endpoints.
             let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is from an earlier \
@@ -90,7 +90,7 @@ impl ReconcileRound<'_> {
 
     /// Returns `observed` if a plan can be based on it. If the members' setup differs from the assumed one or the pod
     /// cache is stale, saves the correct setup or pods for the next round and returns `None`.
-    async fn check_observation(
+    async fn discard_if_outdated(
         &mut self,
         observed: Observed,
         has_live_pods: bool,

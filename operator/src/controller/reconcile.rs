@@ -16,7 +16,7 @@ use super::{
     desired_state::load_desired_state,
     events,
     reconcile_state::{NextRound, ReconcileRound, ReconcileState},
-    status_patch::put_status,
+    status_patch::apply_status,
 };
 use crate::{
     api::{EtcdCluster, SpecVersion},
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The maximum number of rounds in one reconcile before it yields to other clusters.
-const MAX_ROUNDS: usize = 16;
+const MAX_ROUNDS_PER_RECONCILE: usize = 16;
 
 /// Interval between observations of a cluster that may be electing a leader.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -68,7 +68,7 @@ async fn run_rounds(
     let cluster = &*followed.cluster;
     let (latest, mut progress) = (OnceCell::new(), ReconcileState::new(cluster, context));
     let mut rounds = 0;
-    while rounds < MAX_ROUNDS && is_spec_current(cluster, context) {
+    while rounds < MAX_ROUNDS_PER_RECONCILE && is_spec_current(cluster, context) {
         match prepare_and_run_round(followed, context, &latest, &mut progress).await? {
             NextRound::Now => rounds += 1,
             NextRound::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
@@ -134,7 +134,7 @@ async fn report_invalid_spec(
         condition.observed_generation = cluster.metadata.generation;
     }
     if status != before {
-        put_status(context, cluster, &status).await.map_err(ReconcileFailed::Status)?;
+        apply_status(context, cluster, &status).await.map_err(ReconcileFailed::Status)?;
     }
     Ok(match invalid {
         InvalidSpec::CertificateAwaited(_) => Requeue::requeue(CERTIFICATE_POLL_INTERVAL),

@@ -70,7 +70,7 @@ pub(super) struct ReconcileRound<'a> {
 
 impl<'a> ReconcileRound<'a> {
     /// Whether `outcome` repeats the previous action, which means that the action has had no observable effect yet.
-    pub(super) fn is_repeated(&self, outcome: &Outcome) -> bool {
+    pub(super) fn repeats_last_action(&self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Done(action) if self.progress.done.as_ref() == Some(action))
     }
 

@@ -39,7 +39,7 @@ impl ReconcileRound<'_> {
         observed: &Observed,
         electing: bool,
     ) -> NextRound {
-        let repeated = self.is_repeated(&done);
+        let repeated = self.repeats_last_action(&done);
         if let Outcome::Done(action) = &done {
             self.progress.done = Some(action.clone());
         }
@@ -86,7 +86,7 @@ impl ReconcileRound<'_> {
             Outcome::NotNow { why: DeferReason::Etcd(CallFailed::UnhealthyCluster), .. }
         );
         let settled =
-            too_young.then(|| time_until_voters_settle(observed, context.backend.clock.now()));
+            too_young.then(|| time_until_min_voter_uptime(observed, context.backend.clock.now()));
         NextRound::In(settled.unwrap_or_default().max(pause))
     }
 
@@ -109,14 +109,14 @@ impl ReconcileRound<'_> {
 
 /// etcd rejects new members until every voter has been connected for this long (`isConnectedFullySince` in its
 /// `server.go`).
-const VOTER_SETTLE_PERIOD: SignedDuration = SignedDuration::from_secs(5);
+const MIN_VOTER_UPTIME: SignedDuration = SignedDuration::from_secs(5);
 
-/// Returns the time until the newest voter's pod has been running for `VOTER_SETTLE_PERIOD`.
-fn time_until_voters_settle(observed: &Observed, now: Timestamp) -> Duration {
+/// Returns the time until the newest voter's pod has been running for `MIN_VOTER_UPTIME`.
+fn time_until_min_voter_uptime(observed: &Observed, now: Timestamp) -> Duration {
     let voters = observed.responding_voters().into_iter();
     let youngest = voters.filter_map(|(pod, _)| pod.started).max();
     // A node's clock may be ahead.
     let left = youngest
-        .map(|started| VOTER_SETTLE_PERIOD.min(VOTER_SETTLE_PERIOD - now.duration_since(started)));
+        .map(|started| MIN_VOTER_UPTIME.min(MIN_VOTER_UPTIME - now.duration_since(started)));
     left.and_then(|left| Duration::try_from(left).ok()).unwrap_or_default()
 }

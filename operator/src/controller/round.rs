@@ -110,7 +110,7 @@ impl ReconcileRound<'_> {
         let status = fit_to_installed_crd(context, status);
         let metrics = &context.options.metrics;
         metrics.record_observation(desired, observed, plan, &status);
-        let continues = matches!(outcome, Outcome::Done(_)) && !self.is_repeated(outcome);
+        let continues = matches!(outcome, Outcome::Done(_)) && !self.repeats_last_action(outcome);
         let can_wait =
             continues && report::differ_only_in_progress(&self.progress.written, &status);
         let just_written = context.memory.time_since_status_write(self.cluster);
@@ -124,7 +124,7 @@ impl ReconcileRound<'_> {
         {
             return Ok(true);
         }
-        if self.refresh_if_stale().await {
+        if self.reload_status_if_stale().await {
             return Ok(false);
         }
         self.write_status(status).await?;

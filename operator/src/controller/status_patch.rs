@@ -33,7 +33,7 @@ pub(super) struct CrdCompatibility {
 
 impl CrdCompatibility {
     /// Whether a recent rejection showed that the installed CRD is from the operator's first release.
-    pub(super) fn is_first_release(&self) -> bool {
+    pub(super) fn is_first_release_crd(&self) -> bool {
         self.later_fields.is_recent()
     }
 
@@ -84,7 +84,7 @@ pub(super) fn fit_to_installed_crd(
     status: EtcdClusterStatus,
 ) -> EtcdClusterStatus {
     match &context.old_crd {
-        crd if crd.is_first_release() => status.with_first_release_fields(),
+        crd if crd.is_first_release_crd() => status.with_first_release_fields(),
         crd if crd.restore_fields.is_recent() => status.without_restore_fields(),
         _ => status,
     }
@@ -93,7 +93,7 @@ pub(super) fn fit_to_installed_crd(
 /// Text in the API server's error for a field that is not in the schema.
 pub(super) const UNKNOWN_FIELD_TEXT: &str = "field not declared in schema";
 
-pub(super) async fn put_status(
+pub(super) async fn apply_status(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,
@@ -103,7 +103,7 @@ pub(super) async fn put_status(
     let cached = cached.and_then(|it| it.resource_version());
     let version =
         context.memory.recent_resource_version(cluster).or(cached).or(cluster.resource_version());
-    match put_status_at_version(context, cluster, status, version).await {
+    match apply_status_at_version(context, cluster, status, version).await {
         Err(kube::Error::Api(answer)) if answer.code == 409 => {}
         written => return written,
     }
@@ -123,14 +123,14 @@ pub(super) async fn put_status(
         }
         // Retry once. A second conflict is left to the next reconcile.
         Some(live) => {
-            put_status_at_version(context, cluster, status, live.resource_version()).await
+            apply_status_at_version(context, cluster, status, live.resource_version()).await
         }
         None => Ok(()),
     }
 }
 
 /// Writes the status, failing with a conflict unless the cluster's `resourceVersion` is `version`.
-pub(super) async fn put_status_at_version(
+pub(super) async fn apply_status_at_version(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,
@@ -146,10 +146,10 @@ pub(super) async fn put_status_at_version(
         }
         Err(kube::Error::Api(answer))
             if answer.message.contains(UNKNOWN_FIELD_TEXT)
-                && !context.old_crd.is_first_release() =>
+                && !context.old_crd.is_first_release_crd() =>
         {
             let status = context.old_crd.strip_rejected_fields(status);
-            Box::pin(put_status_at_version(context, cluster, &status, version)).await
+            Box::pin(apply_status_at_version(context, cluster, &status, version)).await
         }
         Err(error) => Err(error),
     }

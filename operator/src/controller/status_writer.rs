@@ -8,14 +8,14 @@
 use super::{
     ReconcileFailed, events,
     reconcile_state::ReconcileRound,
-    status_patch::{fit_to_installed_crd, put_status},
+    status_patch::{fit_to_installed_crd, apply_status},
 };
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
 impl ReconcileRound<'_> {
     /// Returns `true` if this reconcile started from a stale status, as after a restart against a lagging API server.
     /// It then adopts the current status and lists the pods from the API server, because the pod cache is stale too.
-    pub(super) async fn refresh_if_stale(&mut self) -> bool {
+    pub(super) async fn reload_status_if_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.recent_live_status(self.cluster);
         let Some(live) = live.filter(|live| *live != self.progress.written) else { return false };
@@ -29,7 +29,7 @@ impl ReconcileRound<'_> {
         &mut self,
         status: EtcdClusterStatus,
     ) -> Result<(), ReconcileFailed> {
-        let written = put_status(self.context, self.cluster, &status);
+        let written = apply_status(self.context, self.cluster, &status);
         written.await.map_err(|error| match error {
             kube::Error::Api(answer) if answer.code == 409 => {
                 ReconcileFailed::ChangedMeanwhile("the status".to_owned())

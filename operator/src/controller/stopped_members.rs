@@ -16,7 +16,7 @@ use tokio::{
 
 use super::{
     ReconcileContext, events,
-    status_patch::{fit_to_installed_crd, put_status_at_version},
+    status_patch::{fit_to_installed_crd, apply_status_at_version},
 };
 use crate::{
     api::EtcdCluster,
@@ -28,14 +28,14 @@ use crate::{
 };
 
 /// Delay before each check. It gives a reconcile that is not blocked the time to report the change first.
-const CHECK_DELAY: Duration = Duration::from_millis(100);
+const POD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// Time that a majority must be down before quorum loss is reported. A crashed container restarts in less time, and
 /// until then clients wait instead of failing.
 const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for publishing the events of one status change.
-const EVENT_TIMEOUT: Duration = Duration::from_secs(3);
+const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Checks every cluster whose pods change. The checks run concurrently, so a blocked request delays no other cluster.
 pub(super) async fn report_stopped_members(
@@ -72,7 +72,7 @@ async fn sync_status_with_pods(
     context: &ReconcileContext,
     cluster: ObjectRef<EtcdCluster>,
 ) -> ObjectRef<EtcdCluster> {
-    let (mut pause, mut limit, mut outage) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
+    let (mut pause, mut limit, mut outage) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
     let mut reported = None;
     loop {
         sleep(pause).await;
@@ -93,7 +93,7 @@ async fn sync_status_with_pods(
         if is_lost || report::lists_stopped_members(&identity, &status, &pods) {
             if write_stopped_status(context, &seen, &identity, pods.clone(), is_lost, limit).await {
                 reported = is_lost.then_some(pods);
-                (pause, limit) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
+                (pause, limit) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
             } else {
                 limit = REQUEST_TIMEOUT.min(limit * 2);
                 pause = limit / 4;
@@ -140,7 +140,7 @@ async fn write_stopped_status(
         return false;
     };
     let (status, version) = (fit_to_installed_crd(context, status), seen.resource_version());
-    let written = put_status_at_version(context, seen, &status, version);
+    let written = apply_status_at_version(context, seen, &status, version);
     if !matches!(timeout(limit, written).await, Ok(Ok(()))) {
         return false;
     }
@@ -148,6 +148,6 @@ async fn write_stopped_status(
     let changes = report::transitions(&before, &status);
     // A blocked event must not delay reporting the next change.
     let announced = events::report_transitions(context, seen, identity, &changes);
-    let _ = timeout(EVENT_TIMEOUT, announced).await;
+    let _ = timeout(EVENT_PUBLISH_TIMEOUT, announced).await;
     true
 }

@@ -158,7 +158,7 @@ fn watch_users(
         .backoff(WatchBackoff::default())
         .modify(|user| {
             user.managed_fields_mut().clear();
-            fall_back_to_known_cluster(user);
+            fill_empty_cluster_ref(user);
         })
         .reflect(writer)
         .touched_objects();
@@ -169,7 +169,7 @@ fn watch_users(
         let touched = clusters.into_iter().flatten().map(move |cluster| {
             let mut metadata = user.metadata.clone();
             metadata.labels = Some([(INSTANCE_LABEL.to_owned(), cluster)].into());
-            Ok(changed_object(metadata))
+            Ok(to_changed_object(metadata))
         });
         futures::stream::iter(touched)
     });
@@ -188,7 +188,7 @@ fn trim_finished_backup(backup: &mut EtcdBackup) {
 }
 
 /// If `clusterRef` is invalid, replaces it with the cluster named in the status, so that the user keeps its access.
-fn fall_back_to_known_cluster(user: &mut EtcdUser) {
+fn fill_empty_cluster_ref(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())
         && named.is_empty()
@@ -343,11 +343,11 @@ where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
     drop_watch_errors(stream)
-        .map_ok(|object| changed_object(object.unpack_cached().meta().clone()))
+        .map_ok(|object| to_changed_object(object.unpack_cached().meta().clone()))
         .boxed()
 }
 
-fn changed_object(metadata: ObjectMeta) -> ChangedObject {
+fn to_changed_object(metadata: ObjectMeta) -> ChangedObject {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 

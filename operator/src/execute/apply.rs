@@ -68,7 +68,7 @@ fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
 }
 
 /// Whether a PVC records that its member has TLS peer URLs.
-fn has_tls(claim: &PersistentVolumeClaim) -> bool {
+fn has_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     let data = claim.annotations().get(MEMBER_ANNOTATION);
     data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
 }
@@ -208,7 +208,7 @@ impl Executor<'_> {
         let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
             return Ok(true);
         };
-        if !self.may_write(basis).await? {
+        if !self.are_spec_and_config_current(basis).await? {
             return Ok(false);
         }
         let (uid, version) = (ours.uid().unwrap_or_default(), ours.resource_version());
@@ -295,7 +295,7 @@ impl Executor<'_> {
         if live == i32::try_from(replicas).ok() && is_noted {
             return Ok(true);
         }
-        if !self.may_write(basis).await? {
+        if !self.are_spec_and_config_current(basis).await? {
             return Ok(false);
         }
         let mut change = stateful_set::replicas_patch(set, replicas);
@@ -336,7 +336,7 @@ impl Executor<'_> {
             .filter(|ordinal| !live.claims.contains_key(ordinal))
             .map(|ordinal| identity.pvc_name(ordinal))
             .collect();
-        if missing.is_empty() || !self.may_write(basis).await? {
+        if missing.is_empty() || !self.are_spec_and_config_current(basis).await? {
             return Ok(());
         }
         let class =
@@ -397,7 +397,7 @@ impl Executor<'_> {
                 claim: claim.metadata.uid.clone()?,
                 version: member.version.clone()?,
                 // An older CRD prunes `status.tls`.
-                over_tls: over_tls.unwrap_or_else(|| self.desired.tls.is_some() && has_tls(claim)),
+                over_tls: over_tls.unwrap_or_else(|| self.desired.tls.is_some() && has_peer_tls(claim)),
             };
             Some(data.to_string())
         };
@@ -480,7 +480,7 @@ impl Executor<'_> {
         Ok(false)
     }
 
-    async fn may_write(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+    async fn are_spec_and_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
         Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
     }
 
@@ -490,7 +490,7 @@ impl Executor<'_> {
         rendered: &Value,
         basis: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed> {
-        if self.may_write(basis).await? {
+        if self.are_spec_and_config_current(basis).await? {
             self.server_side_apply(live, rendered).await?;
         }
         Ok(())

@@ -57,7 +57,7 @@ impl Executor<'_> {
         let object = format!("{} {name}", K::kind(&()));
         if !has_extra_fields(&has, &pod_spec_or_ports(desired))
             || self.memory.is_added_by_webhook(self.cluster, &object, &has)
-            || self.is_superseded::<K>(&name, &version)
+            || self.is_version_stale::<K>(&name, &version)
         {
             return Ok(true);
         }
@@ -151,7 +151,7 @@ fn has_extra_fields(has: &Value, desired: &Value) -> bool {
     match (has, desired) {
         (Value::Object(has), Value::Object(desired)) => {
             has.iter().any(|(key, value)| match desired.get(key) {
-                None | Some(Value::Null) => !is_default(key, value),
+                None | Some(Value::Null) => !is_api_server_default(key, value),
                 Some(desired) => has_extra_fields(value, desired),
             })
         }
@@ -163,7 +163,7 @@ fn has_extra_fields(has: &Value, desired: &Value) -> bool {
     }
 }
 
-fn is_default(key: &str, value: &Value) -> bool {
+fn is_api_server_default(key: &str, value: &Value) -> bool {
     let text = value.to_string();
     API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_value_is_a_default_only_of_its_own_field() {
-        assert!(is_default("failureThreshold", &json!(3)));
-        assert!(!is_default("replicas", &json!(3)));
+        assert!(is_api_server_default("failureThreshold", &json!(3)));
+        assert!(!is_api_server_default("replicas", &json!(3)));
     }
 }

@@ -42,12 +42,12 @@ impl Executor<'_> {
                     self.confirm_data_loss(ordinal, loss, observed).await
                 }
                 Precondition::IsDismissed(id) => match self.is_removal_approved(id).await? {
-                    true => self.check_other_voters(since, Some(id), observed).await,
+                    true => self.check_voters_see_leader(since, Some(id), observed).await,
                     false => Err(DeferReason::Stale("the EtcdCluster")),
                 },
                 Precondition::OthersAnswer(but) => {
                     let leaving = observed.report_by_ordinal(but).map(|it| it.member_id);
-                    self.check_other_voters(since, leaving, observed).await
+                    self.check_voters_see_leader(since, leaving, observed).await
                 }
                 Precondition::KeepsVolume(ordinal) => {
                     require(self.has_intact_pvc(ordinal, observed).await, "the volume claim")
@@ -134,7 +134,7 @@ impl Executor<'_> {
             let live = claims.iter().find(|claim| claim.name_any() == name);
             // A PVC without the operator's label is missing from the list, so get it by name.
             let keeps = match (seen, live) {
-                (Some(seen), Some(live)) => is_same_live_pvc(live, &seen.uid),
+                (Some(seen), Some(live)) => is_same_undeleted_pvc(live, &seen.uid),
                 _ => self.has_intact_pvc(ordinal, observed).await,
             };
             if !keeps {
@@ -187,7 +187,7 @@ impl Executor<'_> {
 
     /// Checks that all responding voters except `leaving` still see a leader. Passes without asking them if they were
     /// observed (at `since`) less than `MAX_OBSERVATION_AGE` ago.
-    async fn check_other_voters(
+    async fn check_voters_see_leader(
         &self,
         since: Instant,
         leaving: Option<u64>,
@@ -242,7 +242,7 @@ impl Executor<'_> {
         let Some(seen) = observed.claims.get(&ordinal) else { return true };
         let claims = self.namespaced_api::<PersistentVolumeClaim>();
         let live = claims.get_opt(&self.desired.identity.pvc_name(ordinal)).await;
-        live.ok().flatten().is_some_and(|live| is_same_live_pvc(&live, &seen.uid))
+        live.ok().flatten().is_some_and(|live| is_same_undeleted_pvc(&live, &seen.uid))
     }
 
     /// Whether the member still has no usable PVC. If the user has recreated the PVC, for example from a snapshot, adds
@@ -265,7 +265,7 @@ impl Executor<'_> {
         let labels = identity.labels();
         if labels.iter().all(|(key, value)| claim.labels().get(key) == Some(value)) {
             let was_observed =
-                observed.claims.get(&ordinal).is_some_and(|it| is_same_live_pvc(&claim, &it.uid));
+                observed.claims.get(&ordinal).is_some_and(|it| is_same_undeleted_pvc(&claim, &it.uid));
             return Ok(was_observed && claim.spec.is_none_or(|spec| spec.volume_name.is_none()));
         }
         let patch = Patch::Merge(serde_json::json!({"metadata": {"labels": labels}}));
@@ -277,6 +277,6 @@ impl Executor<'_> {
 }
 
 /// Whether the PVC has the UID `seen` and is not being deleted.
-fn is_same_live_pvc(live: &PersistentVolumeClaim, seen: &str) -> bool {
+fn is_same_undeleted_pvc(live: &PersistentVolumeClaim, seen: &str) -> bool {
     live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(seen)
 }

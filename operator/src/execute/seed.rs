@@ -13,7 +13,7 @@ use crate::{
         FIELD_MANAGER,
         pod::resync_patch,
         seed_pod::{
-            FIRST_SEED_ANNOTATION, InitialCluster, first_seed_value, limit_patch, seed_pod,
+            INITIAL_SPEC_ANNOTATION, InitialCluster, initial_spec_value, initial_size_limit_patch, seed_pod,
             seed_pod_name,
         },
         stateful_set::owned_claim,
@@ -36,7 +36,7 @@ impl Executor<'_> {
                 if self.is_spec_current().await? && self.is_restore_state_current(observed).await? {
                     // In order of their ordinals, so that the scheduler places them as it would place the members.
                     for ordinal in ordinals {
-                        self.create_seed(cluster, *ordinal, observed).await?;
+                        self.create_seed_pvc_or_pod(cluster, *ordinal, observed).await?;
                     }
                 }
                 Ok(())
@@ -49,12 +49,12 @@ impl Executor<'_> {
             }
             SeedStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
-                let change = limit_patch(self.desired, &claim.uid, &claim.revision, *members);
+                let change = initial_size_limit_patch(self.desired, &claim.uid, &claim.revision, *members);
                 self.patch_claim(0, change).await.map(drop)
             }
             SeedStep::Delete { pods, how } => {
                 let deletions =
-                    pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid, *how));
+                    pods.iter().map(|(ordinal, uid)| self.delete_seed_pod(*ordinal, uid, *how));
                 try_join_all(deletions).await.map(drop)
             }
             // The status update records the cluster ID, so there is nothing to do here.
@@ -63,7 +63,7 @@ impl Executor<'_> {
     }
 
     /// Creates the PVC for `ordinal` if the cache does not show it yet. Otherwise creates the seed pod for that PVC.
-    async fn create_seed(
+    async fn create_seed_pvc_or_pod(
         &self,
         cluster: &InitialCluster,
         ordinal: u32,
@@ -73,8 +73,8 @@ impl Executor<'_> {
         match observed.claims.get(&ordinal) {
             None => {
                 let mut claim = owned_claim(desired, name.clone(), &desired.storage_size);
-                claim["metadata"]["annotations"][FIRST_SEED_ANNOTATION] =
-                    json!(first_seed_value(desired));
+                claim["metadata"]["annotations"][INITIAL_SPEC_ANNOTATION] =
+                    json!(initial_spec_value(desired));
                 self.create_object::<PersistentVolumeClaim>(name, claim).await.map(drop)
             }
             Some(claim) => {
@@ -87,7 +87,7 @@ impl Executor<'_> {
 
     /// Deletes a seed pod. A member may start before the seed has terminated: the seed serves no clients, and the
     /// member waits for the seed's lock on the database file.
-    async fn delete_seed(
+    async fn delete_seed_pod(
         &self,
         ordinal: u32,
         uid: &str,

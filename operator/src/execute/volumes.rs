@@ -38,15 +38,15 @@ impl Executor<'_> {
         let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
         let retained = Patch::Merge(stateful_set::retain_volume_patch());
         let how = match volumes.patch(volume, &params, &retained).await {
-            Ok(_) => stateful_set::KEPT_VOLUME,
+            Ok(_) => stateful_set::RETENTION_BY_PV,
             Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => {
-                stateful_set::KEPT_CLAIM
+                stateful_set::RETENTION_BY_PVC
             }
             Err(source) => {
                 return Err(write_failed("patch", "PersistentVolume", volume.to_owned(), source));
             }
         };
-        let change = stateful_set::keep_claim_patch(seen.uid, seen.version, how);
+        let change = stateful_set::data_retention_patch(seen.uid, seen.version, how);
         self.patch_claim(ordinal, change).await
     }
 

@@ -94,7 +94,7 @@ impl Executor<'_> {
         seen: ObservedVersion<'_>,
         what: &'static str,
     ) -> StepResult {
-        if self.is_superseded::<K>(&name, seen.version) {
+        if self.is_version_stale::<K>(&name, seen.version) {
             return Ok(Err(DeferReason::Stale(what)));
         }
         let (uid, resource_version) = (Some(seen.uid.to_owned()), Some(seen.version.to_owned()));
@@ -126,7 +126,7 @@ impl Executor<'_> {
         what: &'static str,
     ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
         let seen = change["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
-        if self.is_superseded::<K>(&name, &seen) {
+        if self.is_version_stale::<K>(&name, &seen) {
             return Ok(Err(DeferReason::Stale(what)));
         }
         let params = PatchParams::apply(FIELD_MANAGER);
@@ -160,7 +160,7 @@ impl Executor<'_> {
     }
 
     /// Whether this `resourceVersion` of the object is known to be superseded, which means that the cache is stale.
-    pub(super) fn is_superseded<K: Namespaced>(&self, name: &str, version: &str) -> bool {
+    pub(super) fn is_version_stale<K: Namespaced>(&self, name: &str, version: &str) -> bool {
         let object = format!("{} {name}", K::kind(&()));
         self.memory.is_superseded(self.cluster, &object, version)
     }

@@ -1,7 +1,7 @@
 //! Exits quietly when stdout or stderr is a closed pipe, as in `operator crd | head -1`.
 
 /// The exit code that a shell reports for a program that SIGPIPE has ended.
-const EXIT_CODE: i32 = 128 + 13;
+const SIGPIPE_EXIT_CODE: i32 = 128 + 13;
 
 /// Makes the process exit quietly where `println!` or `eprintln!` would panic on a closed pipe. Call it first in `main`.
 ///
@@ -13,7 +13,7 @@ pub fn exit_quietly() {
         let text = panic.payload().downcast_ref::<String>();
         if text.is_some_and(|it| it.starts_with("failed printing to") && it.contains("Broken pipe"))
         {
-            std::process::exit(EXIT_CODE);
+            std::process::exit(SIGPIPE_EXIT_CODE);
         }
         default_hook(panic);
     }));

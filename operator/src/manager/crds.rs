@@ -180,7 +180,7 @@ async fn install_crd(
     let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
     let live = match crds.get_opt(&name).await {
         Ok(live) => live,
-        Err(error) => return forbidden_to_not_allowed(error),
+        Err(error) => return tolerate_forbidden(error),
     };
     if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&desired)) {
         return Ok(InstallOutcome::Already);
@@ -188,11 +188,11 @@ async fn install_crd(
     let params = PatchParams::apply(FIELD_MANAGER).force();
     match crds.patch(&name, &params, &Patch::Apply(&desired)).await {
         Ok(_) => Ok(InstallOutcome::Now),
-        Err(error) => forbidden_to_not_allowed(error),
+        Err(error) => tolerate_forbidden(error),
     }
 }
 
-fn forbidden_to_not_allowed(error: kube::Error) -> Result<InstallOutcome, kube::Error> {
+fn tolerate_forbidden(error: kube::Error) -> Result<InstallOutcome, kube::Error> {
     match error {
         kube::Error::Api(answer) if answer.code == 403 => Ok(InstallOutcome::NotAllowed),
         other => Err(other),

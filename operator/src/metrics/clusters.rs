@@ -275,36 +275,36 @@ impl Collector for ClusterCollector {
             "cluster_quorum_margin",
             "Number of healthy voters that can fail without losing quorum; negative if quorum \
              is lost",
-            &gauge_sampler(|gauges| optional_sample(gauges.quorum_margin)),
+            &samples_if_observed(|gauges| optional_sample(gauges.quorum_margin)),
         )?;
         family(
             "cluster_members_wanted",
             "Requested number of members",
-            &gauge_sampler(|gauges| single_sample(f64::from(gauges.desired_size))),
+            &samples_if_observed(|gauges| single_sample(f64::from(gauges.desired_size))),
         )?;
-        family("cluster_members", "Members by role and health", &gauge_sampler(member_samples))?;
+        family("cluster_members", "Members by role and health", &samples_if_observed(member_samples))?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",
-            &gauge_sampler(learner_lag_samples),
+            &samples_if_observed(learner_lag_samples),
         )?;
         family(
             "cluster_quota_used_ratio",
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
-            &gauge_sampler(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
+            &samples_if_observed(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
         )?;
         for (name, help, value) in BACKUP_AND_TLS_GAUGES {
-            family(name, help, &gauge_sampler(|gauges| optional_sample(value(gauges))))?;
+            family(name, help, &samples_if_observed(|gauges| optional_sample(value(gauges))))?;
         }
         family(
             "cluster_phase",
             "1 for the current phase of the cluster",
-            &gauge_sampler(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
+            &samples_if_observed(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
         )?;
         family(
             "cluster_waiting",
             "1 for the operator's current wait reason",
-            &gauge_sampler(|gauges| {
+            &samples_if_observed(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()
             }),
@@ -323,7 +323,7 @@ fn optional_sample(value: Option<i64>) -> Samples {
     value.map_or_else(Vec::new, |value| single_sample(value as f64))
 }
 
-fn gauge_sampler(values: impl Fn(&ClusterGauges) -> Samples) -> impl Fn(&ClusterSeries) -> Samples {
+fn samples_if_observed(values: impl Fn(&ClusterGauges) -> Samples) -> impl Fn(&ClusterSeries) -> Samples {
     move |series| series.gauges.as_ref().map(&values).unwrap_or_default()
 }
 

@@ -32,11 +32,11 @@ pub async fn admission_rejection(
 ) -> Option<Box<Status>> {
     if !has_claim {
         let claim = build_claim(identity, set, ordinal)?;
-        if let Some(answer) = dry_run(kube, identity, &claim).await {
+        if let Some(answer) = dry_run_rejection(kube, identity, &claim).await {
             return Some(answer);
         }
     }
-    dry_run(kube, identity, &build_pod(identity, set, ordinal)?).await
+    dry_run_rejection(kube, identity, &build_pod(identity, set, ordinal)?).await
 }
 
 /// Builds the PVC as the StatefulSet controller does (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).
@@ -84,7 +84,7 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
 /// Fragments of errors that reject the dry run itself, and so say nothing about the object.
 const INCONCLUSIVE_ERRORS: [&str; 2] = ["cannot create resource", "does not support dry run"];
 
-async fn dry_run<K: Namespaced>(
+async fn dry_run_rejection<K: Namespaced>(
     kube: &Client,
     identity: &ClusterIdentity,
     object: &K,

@@ -104,7 +104,7 @@ impl Stores {
     ) -> ClusterObjects {
         let is_new = !cluster.is_bootstrapped();
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
-        let live = self.live_objects_with_adoption(identity, given);
+        let live = self.live_objects_with_adoptable_pvcs(identity, given);
         let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
         let earlier = unowned::earlier_clusters;
         let earlier = if is_new { earlier(&self.claims, identity) } else { Vec::new() };
@@ -174,19 +174,19 @@ impl Stores {
 
     /// Returns the cached objects whose names this cluster uses, even if they belong to another owner.
     pub(crate) fn live_objects(&self, identity: &ClusterIdentity) -> LiveObjects {
-        self.live_objects_with_adoption(identity, None)
+        self.live_objects_with_adoptable_pvcs(identity, None)
     }
 
     /// Like [`Self::live_objects`], but also finds the PVCs of the earlier cluster with the UID `given`, which the user
     /// approved for adoption.
-    fn live_objects_with_adoption(
+    fn live_objects_with_adoptable_pvcs(
         &self,
         identity: &ClusterIdentity,
         given: Option<&String>,
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
         let stateful_set = get_cloned(&self.stateful_sets, &identity.name, namespace);
-        let volumes = self.volume_name(identity, stateful_set.as_ref(), given);
+        let volumes = self.claim_template_name(identity, stateful_set.as_ref(), given);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
         let claims = (0..=crate::api::MAX_CLUSTER_SIZE)
             .filter_map(|o| Some((o, get_cloned(&self.claims, &named.pvc_name(o), namespace)?)));
@@ -211,7 +211,7 @@ impl Stores {
 
     /// Returns the name of the cluster's volume claim template. Takes it from `set` if the cluster owns `set`, else
     /// from the cluster's PVCs, else from the PVCs of the earlier cluster with the UID `given`, which it will adopt.
-    fn volume_name(
+    fn claim_template_name(
         &self,
         identity: &ClusterIdentity,
         set: Option<&StatefulSet>,

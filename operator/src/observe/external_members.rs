@@ -13,7 +13,7 @@ use super::{
     ConnectionPool, Observed,
     connections::parse_endpoint,
     parse_member_id,
-    status_request::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
+    status_request::{STATUS_TIMEOUT, MIN_UNHEALTHY_TIMEOUT, StatusError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
@@ -126,7 +126,7 @@ impl ExternalMembers {
 
 /// Whether an older CRD may have pruned `status.guest`. Such a CRD also prunes the members' `endpoints`, so this is
 /// true if a majority of the voters are external members without `endpoints`, which has no other cause.
-pub(super) fn is_guest_field_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
+pub(super) fn is_join_status_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
@@ -150,7 +150,7 @@ pub(super) async fn fetch_statuses(
         found.extend(answer.as_ref().ok().map(|it: &MemberReport| it.member_id));
         answers.insert(url, answer);
         if found.len() >= members {
-            deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
+            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_TIMEOUT);
         }
     }
     answers
@@ -193,7 +193,7 @@ pub(super) async fn observe_join_target(
         if *answer == Err(StatusError::LoginRequired) {
             return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
-        match fetch_cluster_at(url, answer, &endpoints, dial, connections).await {
+        match fetch_join_target_at(url, answer, &endpoints, dial, connections).await {
             Ok(found) => return Ok(found),
             Err(error) => why = format!("{url}: {error}"),
         }
@@ -201,7 +201,7 @@ pub(super) async fn observe_join_target(
     Err(why)
 }
 
-async fn fetch_cluster_at(
+async fn fetch_join_target_at(
     url: &str,
     answer: &Result<MemberReport, StatusError>,
     endpoints: &BTreeSet<String>,
@@ -361,7 +361,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            is_guest_field_pruned(&identity, &observed)
+            is_join_status_pruned(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

@@ -78,9 +78,9 @@ impl KubernetesObserver<'_> {
             observed.unwanted_follower = self.stores.archiver_pod(identity);
         }
         // The cluster's other objects are not written during seeding, and checking each one takes a request.
-        observed.strangers = match has_unrecorded_seeds(observed) {
+        observed.strangers = match has_pvcs_but_no_cluster_id(observed) {
             true => {
-                let missing = missing_seeds(identity, observed, now);
+                let missing = missing_seed_pods(identity, observed, now);
                 find_unowned_pods_named(kube, identity, missing).await.unwrap_or_default()
             }
             false => find_unowned_objects(kube, self.desired, live, self.is_ours).await?,
@@ -192,7 +192,7 @@ fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<
 }
 
 /// Whether the operator has created PVCs for a cluster that has no ID yet.
-fn has_unrecorded_seeds(observed: &Observed) -> bool {
+fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
     observed.status.cluster_id.is_none()
         && observed.restore.is_none()
         && observed.others.host.is_none()
@@ -200,7 +200,7 @@ fn has_unrecorded_seeds(observed: &Observed) -> bool {
 }
 
 /// Returns the names of seed pods that are missing although the operator has had time to create them.
-fn missing_seeds(identity: &ClusterIdentity, observed: &Observed, now: Timestamp) -> Vec<String> {
+fn missing_seed_pods(identity: &ClusterIdentity, observed: &Observed, now: Timestamp) -> Vec<String> {
     let missing = observed.claims.iter().filter(|(ordinal, claim)| {
         let had_time =
             claim.created.is_some_and(|it| now.duration_since(it) >= POD_CREATION_TIMEOUT);

@@ -11,7 +11,7 @@ use super::{
     ConnectionPool, JoinTarget, Membership, Observed, PodView,
     corruption::check_corruption,
     external_members, foreign_cluster, seeds,
-    status_request::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
+    status_request::{STATUS_TIMEOUT, MIN_UNHEALTHY_TIMEOUT, StatusError},
 };
 use crate::{
     agent::protocol::SAVED_REVISION_METRIC,
@@ -31,7 +31,7 @@ pub async fn observe(
     if observed.status.cluster_id.is_none() {
         seeds::probe_data_dirs(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::is_guest_field_pruned(identity, &observed);
+    observed.status.guest |= external_members::is_join_status_pruned(identity, &observed);
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
         external_members::fetch_statuses(
@@ -71,7 +71,7 @@ pub async fn observe(
     let is_bootstrapped = observed.status.cluster_id.is_some();
     if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
         let (metrics, logged) = futures::join!(
-            scrape_metrics(&observed, dial, [APPLIED_METRIC, REVISION_METRIC]),
+            scrape_metrics(&observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
             fetch_archived_revision(&observed, dial)
         );
         observed.logged_revision = logged.or(observed.status.logged_revision);
@@ -144,7 +144,7 @@ async fn scrape_metrics<const N: usize>(
 
 /// Metric for the number of applied Raft entries. After a restart, a member applies every entry that it knows to be
 /// committed.
-const APPLIED_METRIC: &str = "etcd_server_proposals_applied_total";
+const APPLIED_INDEX_METRIC: &str = "etcd_server_proposals_applied_total";
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
 /// Metric for the number of Raft snapshots that the member is receiving.
 const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";
@@ -172,7 +172,7 @@ async fn fetch_all_statuses(
         reports.insert(ordinal, answer);
         let all_awaited = !silent.keys().any(|ordinal| was_healthy(identity, observed, *ordinal));
         if all_awaited && reports.values().any(Result::is_ok) {
-            let limit = (began.elapsed() * 10).max(STRAGGLER_TIMEOUT);
+            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_TIMEOUT);
             deadline = deadline.min(began + limit);
         }
     }

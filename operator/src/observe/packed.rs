@@ -19,7 +19,7 @@ use kube::{Resource, ResourceExt, runtime::reflector::Lookup};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Number of objects per kind that stay unpacked: the pods of the largest cluster, plus a few.
-const MAX_UNPACKED: usize = 16;
+const MAX_UNPACKED_OBJECTS: usize = 16;
 
 /// A Kubernetes object of kind `K`, stored as compressed JSON.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
         };
         let object: Arc<K> = known.unwrap_or_else(|| Arc::new(self.unpack()));
         let mut unpacked = lock();
-        unpacked.truncate(MAX_UNPACKED - 1);
+        unpacked.truncate(MAX_UNPACKED_OBJECTS - 1);
         unpacked.push_front((self.number, object.clone()));
         object
     }
@@ -182,7 +182,7 @@ mod tests {
         let first = version(0);
         let read = first.unpack_cached();
         assert!(Arc::ptr_eq(&read, &first.unpack_cached()));
-        for later in (1..=MAX_UNPACKED).map(version) {
+        for later in (1..=MAX_UNPACKED_OBJECTS).map(version) {
             assert_eq!(*later.unpack_cached(), later.unpack());
         }
         assert_eq!(Arc::strong_count(&read), 1, "evicted from the cache");

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, parse_member_id, status_request::STRAGGLER_TIMEOUT, views};
+use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
     backend::{
@@ -26,7 +26,7 @@ use crate::{
 const WAL_SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 
 /// The maximum number of characters of a container's last log line that a condition quotes.
-const MAX_CAUSE_LENGTH: usize = 300;
+const MAX_QUOTED_LOG_CHARS: usize = 300;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeedView {
@@ -89,7 +89,7 @@ pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &
     join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
         let page = dial.page(ip, METRICS_PORT, "/metrics");
-        if let Ok(Ok(metrics)) = timeout(STRAGGLER_TIMEOUT, page).await {
+        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_TIMEOUT, page).await {
             seed.has_data = has_bootstrapped(&metrics, member);
         }
     }))
@@ -125,7 +125,7 @@ fn failure_message(pod: &Pod) -> Option<String> {
     let last_line = log.lines().last().or(exit.reason.as_deref()).unwrap_or_default();
     let cause = match ExitCause::of(log) {
         Some(cause) => cause.to_string(),
-        None => last_line.chars().take(MAX_CAUSE_LENGTH).collect(),
+        None => last_line.chars().take(MAX_QUOTED_LOG_CHARS).collect(),
     };
     Some(format!("container {name} exited with code {}: {cause}", exit.exit_code))
 }

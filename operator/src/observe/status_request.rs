@@ -12,7 +12,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Minimum timeout for a member that was unhealthy in the last observation. Such a member gets ten times the latency of
 /// the slowest healthy one, so that a starting learner does not delay every reconcile by the full timeout.
-pub(super) const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(250);
+pub(super) const MIN_UNHEALTHY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Why a member did not report its status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

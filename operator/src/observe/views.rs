@@ -25,11 +25,11 @@ use crate::{
     k8s::quantity,
     resources::{
         member_annotation::MEMBER_ANNOTATION,
-        pod::{ETCD_CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH_ANNOTATION},
+        pod::{ETCD_CONTAINER, CONFIG_REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH_ANNOTATION},
         rendering,
-        seed_pod::{FIRST_SEED_ANNOTATION, SEED_LIMIT_ANNOTATION},
+        seed_pod::{INITIAL_SPEC_ANNOTATION, INITIAL_SIZE_LIMIT_ANNOTATION},
         stateful_set::{
-            BACKED_UP_DATA_ANNOTATION, KEPT_ANNOTATION, KEPT_CLAIM, REPLACES_CLUSTER_ANNOTATION,
+            BACKED_UP_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION, RETENTION_BY_PVC, REPLACES_CLUSTER_ANNOTATION,
             RESTORED_ANNOTATION,
         },
         tls,
@@ -73,7 +73,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
             .map(|time| time.0),
         joined: container.is_some_and(|container| container.started == Some(true)),
         resynced: pod.annotations().contains_key(RESYNC_ANNOTATION),
-        refreshed: pod.annotations().contains_key(REFRESH_ANNOTATION),
+        refreshed: pod.annotations().contains_key(CONFIG_REFRESH_ANNOTATION),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         restarts: container
             .map_or(0, |container| u32::try_from(container.restart_count).unwrap_or(0)),
@@ -167,12 +167,12 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         owned: is_owned_by_cluster(claim, identity),
         restored: claim.annotations().get(RESTORED_ANNOTATION).cloned(),
         replaces: claim.annotations().get(REPLACES_CLUSTER_ANNOTATION).cloned(),
-        backed_up: claim.annotations().get(BACKED_UP_DATA_ANNOTATION).cloned(),
+        backed_up: claim.annotations().get(BACKED_UP_DIR_ANNOTATION).cloned(),
         data_of: claim.annotations().get(MEMBER_ANNOTATION).and_then(|it| it.parse().ok()),
-        first_seed: claim.annotations().get(FIRST_SEED_ANNOTATION).cloned(),
-        seed_limit: claim.annotations().get(SEED_LIMIT_ANNOTATION).cloned(),
-        kept: claim.annotations().get(KEPT_ANNOTATION).map(|how| match how.as_str() {
-            KEPT_CLAIM => DataRetention::Claim,
+        first_seed: claim.annotations().get(INITIAL_SPEC_ANNOTATION).cloned(),
+        seed_limit: claim.annotations().get(INITIAL_SIZE_LIMIT_ANNOTATION).cloned(),
+        kept: claim.annotations().get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
+            RETENTION_BY_PVC => DataRetention::Claim,
             _ => DataRetention::Volume,
         }),
     }

@@ -119,7 +119,7 @@ fn is_quantity_equal(live: &Value, desired: &Value) -> bool {
 
 /// Pod and Service fields in which the API server treats 0 or `false` as unset, because their Go types are not
 /// pointers.
-const UNSET_WHEN_ZERO: [&str; 11] = [
+const FIELDS_UNSET_WHEN_ZERO: [&str; 11] = [
     "chapAuthDiscovery",
     "chapAuthSession",
     "failureThreshold",
@@ -134,7 +134,7 @@ const UNSET_WHEN_ZERO: [&str; 11] = [
 ];
 
 /// Label maps, in which an empty string is a real value rather than an unset field.
-const LABEL_MAPS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
+const LABEL_MAP_FIELDS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
 
 /// Removes the fields of a spec that the API server drops or replaces with a default. With them, the live object would
 /// never match, and every reconcile would apply it again.
@@ -145,9 +145,9 @@ pub(super) fn remove_unset_fields(spec: &mut Value) {
                 let is_zero = *value == 0 || *value == false;
                 !(value.is_null()
                     || *value == ""
-                    || (is_zero && UNSET_WHEN_ZERO.contains(&name.as_str())))
+                    || (is_zero && FIELDS_UNSET_WHEN_ZERO.contains(&name.as_str())))
             });
-            let nested = fields.iter_mut().filter(|(name, _)| !LABEL_MAPS.contains(&name.as_str()));
+            let nested = fields.iter_mut().filter(|(name, _)| !LABEL_MAP_FIELDS.contains(&name.as_str()));
             nested.for_each(|(_, value)| remove_unset_fields(value));
         }
         Value::Array(items) => items.iter_mut().for_each(remove_unset_fields),

@@ -27,7 +27,7 @@ const STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// The line that fences a member. It is an invalid boolean, so every etcd release exits before it touches its data,
 /// even if the user sets the same option.
-const FENCE_LINE: &str = "strict-reconfig-check: stopped by its user";
+const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of a YAML comment that records the UID of the member's previous pod.
 const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
 
@@ -77,7 +77,7 @@ fn render_files(
     let all_peers = ours.into_iter().chain(external).collect::<Vec<_>>().join(",");
     let file = |(ordinal, id): (&u32, &u64)| {
         let file = if started.contains(ordinal) {
-            files.render_started(*ordinal, *id)
+            files.render_for_started_member(*ordinal, *id)
         } else {
             let name = identity.member(*ordinal);
             files.render(*ordinal, *id, &name, &all_peers, state)
@@ -90,7 +90,7 @@ fn render_files(
 /// Renders the file of a member that has started before.
 #[must_use]
 pub fn started_member_file(desired: &Desired, ordinal: u32, id: u64) -> String {
-    ConfigRenderer::new(desired).render_started(ordinal, id)
+    ConfigRenderer::new(desired).render_for_started_member(ordinal, id)
 }
 
 /// Renders the file with which a surviving member starts with `force-new-cluster`. The file gives the member a special
@@ -126,19 +126,19 @@ pub fn with_previous_pod(
 /// Returns the file with the line added that keeps its member from starting.
 #[must_use]
 pub fn with_fence(file: &str) -> String {
-    format!("{}{FENCE_LINE}\n", without_fence(file))
+    format!("{}{FENCING_CONFIG_LINE}\n", without_fence(file))
 }
 
 /// Returns the file without the line that keeps its member from starting.
 #[must_use]
 pub fn without_fence(file: &str) -> String {
-    file.replace(&format!("{FENCE_LINE}\n"), "")
+    file.replace(&format!("{FENCING_CONFIG_LINE}\n"), "")
 }
 
 /// Whether a file keeps its member from starting.
 #[must_use]
 pub fn is_fenced(file: &str) -> bool {
-    file.lines().any(|line| line == FENCE_LINE)
+    file.lines().any(|line| line == FENCING_CONFIG_LINE)
 }
 
 /// Returns the previous pod's UID, as recorded by [`with_previous_pod`].
@@ -199,7 +199,7 @@ pub fn with_live_settings(
 fn merge_live_settings(desired_file: &str, name: &str, live: &str, source: &str) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
-        [FORCE_NEW_CLUSTER_LINE, FENCE_LINE].contains(&line)
+        [FORCE_NEW_CLUSTER_LINE, FENCING_CONFIG_LINE].contains(&line)
             || line.starts_with(PREVIOUS_POD_COMMENT)
     };
     let lines = live.lines().filter(|line| !is_member_specific(line));
@@ -275,7 +275,7 @@ pub(super) fn initial_cluster(
 pub(super) fn shared_settings(desired: &Desired) -> String {
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
-    let gates = merge_feature_gates(compact_hash_check(desired), flags.gates);
+    let gates = merge_feature_gates(compact_hash_check_setting(desired), flags.gates);
     let entries = desired.options.config_entries().into_iter().chain([learners]).chain(gates);
     let entries = entries.map(|(name, value)| (name.to_owned(), value)).chain(flags.lines);
     let lines: String = entries.map(|(name, value)| format!("{name}: {value}\n")).collect();
@@ -287,7 +287,7 @@ pub(super) fn shared_settings(desired: &Desired) -> String {
 ///
 /// This check raises an alarm for the member that differs from the majority. etcd's startup check only detects that two
 /// members differ, and would keep a healthy member from starting next to a corrupt one.
-fn compact_hash_check(desired: &Desired) -> Option<(&'static str, String)> {
+fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
     let is_on = is_on && desired.version.has_safe_hash_check();
     Some(if desired.version.has_feature_gates() {
@@ -320,7 +320,7 @@ impl<'a> ConfigRenderer<'a> {
         Self { desired, settings: shared_settings(desired) }
     }
 
-    fn render_started(&self, ordinal: u32, id: u64) -> String {
+    fn render_for_started_member(&self, ordinal: u32, id: u64) -> String {
         let identity = &self.desired.identity;
         let name = identity.member(ordinal);
         let itself = initial_cluster(identity, [ordinal]);

@@ -41,11 +41,11 @@ pub(crate) fn resync_patch(uid: &str, resource_version: &str) -> Value {
 }
 
 /// The annotation that makes the kubelet refresh the first member's configuration file.
-pub(crate) const REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
+pub(crate) const CONFIG_REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
 
-/// Returns the patch that sets [`REFRESH_ANNOTATION`] on the pod with this UID, at any `resourceVersion`.
+/// Returns the patch that sets [`CONFIG_REFRESH_ANNOTATION`] on the pod with this UID, at any `resourceVersion`.
 pub(crate) fn refresh_config_patch(uid: &str) -> Value {
-    json!({"metadata": {"uid": uid, "annotations": {REFRESH_ANNOTATION: "true"}}})
+    json!({"metadata": {"uid": uid, "annotations": {CONFIG_REFRESH_ANNOTATION: "true"}}})
 }
 
 /// Returns the patch that changes the etcd container's image, if the pod is unchanged since it was observed.
@@ -105,9 +105,9 @@ pub(super) fn member_pod_template(desired: &Desired) -> Value {
 /// Adds the default anti-affinity to an affinity that has none. It is only a scheduling preference, so it is not part of
 /// the hash: running members are not restarted for it.
 fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
-    const FIELD: &str = "podAntiAffinity";
-    if affinity[FIELD].is_null() {
-        affinity[FIELD] = default_anti_affinity(desired)[FIELD].take();
+    const ANTI_AFFINITY_FIELD: &str = "podAntiAffinity";
+    if affinity[ANTI_AFFINITY_FIELD].is_null() {
+        affinity[ANTI_AFFINITY_FIELD] = default_anti_affinity(desired)[ANTI_AFFINITY_FIELD].take();
     }
 }
 

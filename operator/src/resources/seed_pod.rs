@@ -19,11 +19,11 @@ use crate::cluster::{
 };
 
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
-pub(crate) const FIRST_SEED_ANNOTATION: &str = "etcd.etcd.io/first-seed";
+pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
 /// The annotation on the first PVC that limits the number of initial members to fewer than `spec.size`. Its value is
-/// `MEMBERS/SPEC`, and the limit applies only while `SPEC` equals [`first_seed_value`].
-pub(crate) const SEED_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
+/// `MEMBERS/SPEC`, and the limit applies only while `SPEC` equals [`initial_spec_value`].
+pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The seed pod annotation with its [`InitialCluster::inputs`].
 pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
@@ -34,7 +34,7 @@ pub(crate) const SEED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/seed-member";
 const UNREACHABLE_URL: &str = "http://127.0.0.1:0";
 
 /// Environment variables that name a proxy on a closed port, which keeps etcd from dialing its peers.
-pub(super) const DEAD_PROXY_ENV: [(&str, &str); 4] = [
+pub(super) const UNREACHABLE_PROXY_ENV: [(&str, &str); 4] = [
     ("HTTP_PROXY", "http://127.0.0.1:1"),
     ("HTTPS_PROXY", "http://127.0.0.1:1"),
     ("NO_PROXY", ""),
@@ -46,15 +46,15 @@ pub(crate) fn seed_pod_name(identity: &ClusterIdentity, ordinal: u32) -> String 
     format!("{}-seed", identity.member(ordinal))
 }
 
-/// Returns the value of [`FIRST_SEED_ANNOTATION`] for this spec.
-pub(crate) fn first_seed_value(desired: &Desired) -> String {
+/// Returns the value of [`INITIAL_SPEC_ANNOTATION`] for this spec.
+pub(crate) fn initial_spec_value(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
-/// Returns the patch that sets [`SEED_LIMIT_ANNOTATION`], if the PVC is unchanged since it was observed.
-pub(crate) fn limit_patch(desired: &Desired, uid: &str, version: &str, members: u32) -> Value {
-    let limit = format!("{members}/{}", first_seed_value(desired));
-    annotation_patch(uid, version, json!({SEED_LIMIT_ANNOTATION: limit}))
+/// Returns the patch that sets [`INITIAL_SIZE_LIMIT_ANNOTATION`], if the PVC is unchanged since it was observed.
+pub(crate) fn initial_size_limit_patch(desired: &Desired, uid: &str, version: &str, members: u32) -> Value {
+    let limit = format!("{members}/{}", initial_spec_value(desired));
+    annotation_patch(uid, version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
 }
 
 /// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
@@ -66,7 +66,7 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Derives the cluster to seed from the PVCs' [`FIRST_SEED_ANNOTATION`] and [`SEED_LIMIT_ANNOTATION`] values.
+    /// Derives the cluster to seed from the PVCs' [`INITIAL_SPEC_ANNOTATION`] and [`INITIAL_SIZE_LIMIT_ANNOTATION`] values.
     ///
     /// A spec edit or a limit changes the token, and with it the member IDs and data directories. An old directory may
     /// be for another member list or etcd version, or may be incomplete because its seed pod was interrupted.
@@ -75,7 +75,7 @@ impl InitialCluster {
         mut annotations: impl Iterator<Item = Option<&'a str>>,
         limit: Option<&str>,
     ) -> Self {
-        let (uid, spec) = (&desired.identity.uid, first_seed_value(desired));
+        let (uid, spec) = (&desired.identity.uid, initial_spec_value(desired));
         let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
         let limit = limit.and_then(|(members, _)| members.parse().ok());
         let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
@@ -148,8 +148,8 @@ fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
 fn isolate_container(etcd: &mut Value, arguments: Vec<String>) {
     // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
-        variables.retain(|it| DEAD_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
-        variables.extend(DEAD_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})));
+        variables.retain(|it| UNREACHABLE_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
+        variables.extend(UNREACHABLE_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})));
     }
     // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a configuration file.
     if let Some(fields) = etcd.as_object_mut() {

@@ -45,9 +45,9 @@ pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
 
 /// The annotation on a PVC whose data is preserved after its member was dropped, as in a quorum recovery. The value
 /// says whether the volume or the PVC is kept.
-pub(crate) const KEPT_ANNOTATION: &str = "etcd.etcd.io/kept";
-pub(crate) const KEPT_VOLUME: &str = "volume";
-pub(crate) const KEPT_CLAIM: &str = "claim";
+pub(crate) const DATA_RETENTION_ANNOTATION: &str = "etcd.etcd.io/kept";
+pub(crate) const RETENTION_BY_PV: &str = "volume";
+pub(crate) const RETENTION_BY_PVC: &str = "claim";
 
 /// The PVC annotation with the name of the backup that was restored onto the volume.
 pub(crate) const RESTORED_ANNOTATION: &str = "etcd.etcd.io/restored";
@@ -56,7 +56,7 @@ pub(crate) const RESTORED_ANNOTATION: &str = "etcd.etcd.io/restored";
 pub(crate) const REPLACES_CLUSTER_ANNOTATION: &str = "etcd.etcd.io/replaces-cluster";
 
 /// The PVC annotation with the data directory of the replaced cluster, if that data was backed up.
-pub(crate) const BACKED_UP_DATA_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
+pub(crate) const BACKED_UP_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 
 /// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
@@ -75,7 +75,7 @@ pub(crate) fn restore_completed_patch(
     replaces: Option<&String>,
     backed_up: Option<String>,
 ) -> Value {
-    let annotations = json!({RESTORED_ANNOTATION: backup, REPLACES_CLUSTER_ANNOTATION: replaces, BACKED_UP_DATA_ANNOTATION: backed_up, RESTORING_ANNOTATION: null});
+    let annotations = json!({RESTORED_ANNOTATION: backup, REPLACES_CLUSTER_ANNOTATION: replaces, BACKED_UP_DIR_ANNOTATION: backed_up, RESTORING_ANNOTATION: null});
     annotation_patch(uid, version, annotations)
 }
 
@@ -109,9 +109,9 @@ pub(crate) fn retain_volume_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-/// Returns the patch that sets [`KEPT_ANNOTATION`], if the PVC is unchanged since it was observed.
-pub(crate) fn keep_claim_patch(uid: &str, version: &str, how: &str) -> Value {
-    annotation_patch(uid, version, json!({KEPT_ANNOTATION: how}))
+/// Returns the patch that sets [`DATA_RETENTION_ANNOTATION`], if the PVC is unchanged since it was observed.
+pub(crate) fn data_retention_patch(uid: &str, version: &str, how: &str) -> Value {
+    annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: how}))
 }
 
 /// Renders the StatefulSet. `volumeClaimTemplates` is immutable, so for an existing StatefulSet the caller must keep

@@ -36,9 +36,9 @@ pub(crate) const PEER_LISTENERS_ANNOTATION: &str = "etcd.etcd.io/peers";
 pub(crate) const CA_BUNDLE_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities";
 
 /// The key of the CA bundle in a Secret or ConfigMap.
-pub(crate) const CA_KEY: &str = "ca.crt";
-const CLIENT_CA_KEY: &str = "client-ca.crt";
-const PEER_CA_KEY: &str = "peer-ca.crt";
+pub(crate) const CA_BUNDLE_KEY: &str = "ca.crt";
+const CLIENT_CA_BUNDLE_KEY: &str = "client-ca.crt";
+const PEER_CA_BUNDLE_KEY: &str = "peer-ca.crt";
 
 pub(crate) fn parse_tls_mode(text: &str) -> TlsMode {
     match text {
@@ -87,7 +87,7 @@ pub(super) fn tls_settings(desired: &Desired) -> String {
             // etcd's gRPC gateway calls its own member with a separate certificate. A user-provided one may lack client
             // auth usage, and one with a common name would lend that identity to every caller.
             lines += &format!(
-                "  client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{CA_KEY}\n  \
+                "  client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{CA_BUNDLE_KEY}\n  \
                  client-cert-file: {TLS_MOUNT}/gateway.crt\n  client-key-file: {TLS_MOUNT}/gateway.key\n"
             );
         }
@@ -98,7 +98,7 @@ pub(super) fn tls_settings(desired: &Desired) -> String {
         lines += &format!(
             "peer-transport-security:\n  cert-file: {TLS_MOUNT}/peer.crt\n  key-file: {TLS_MOUNT}/peer.key\n  \
              client-cert-file: {TLS_MOUNT}/peer-client.crt\n  client-key-file: {TLS_MOUNT}/peer-client.key\n  \
-             client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{PEER_CA_KEY}\n"
+             client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{PEER_CA_BUNDLE_KEY}\n"
         );
     }
     lines
@@ -126,7 +126,7 @@ pub(super) fn pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
 const MEMBER_CERTIFICATE_NAMES: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
 
 /// Returns the Secret keys of the named certificate and its private key.
-fn secret_keys(name: &str) -> [String; 2] {
+fn key_pair_entry_names(name: &str) -> [String; 2] {
     [format!("{name}.crt"), format!("{name}.key")]
 }
 
@@ -134,7 +134,7 @@ pub(super) fn pod_volumes(desired: &Desired) -> Vec<Value> {
     if !needs_certificates(desired) {
         return Vec::new();
     }
-    let items = MEMBER_CERTIFICATE_NAMES.iter().flat_map(|name| secret_keys(name));
+    let items = MEMBER_CERTIFICATE_NAMES.iter().flat_map(|name| key_pair_entry_names(name));
     let items: Vec<Value> = items.map(|key| json!({"key": key, "path": key})).collect();
     let secret = json!({"secretName": desired.identity.tls_secret_name(), "items": items});
     vec![
@@ -167,9 +167,9 @@ pub(crate) fn active_certificates_secret(
     let gateway = active.gateway.iter().map(|pair| ("gateway", pair));
     let pairs: Vec<_> = pairs.into_iter().chain(gateway).collect();
     let more = [
-        (CA_KEY, active.authorities.concat()),
-        (CLIENT_CA_KEY, active.accepted.concat()),
-        (PEER_CA_KEY, active.peers_accepted.concat()),
+        (CA_BUNDLE_KEY, active.authorities.concat()),
+        (CLIENT_CA_BUNDLE_KEY, active.accepted.concat()),
+        (PEER_CA_BUNDLE_KEY, active.peers_accepted.concat()),
         (SERVER_NAME_KEY, server_name),
     ];
     let mut secret = render_secret(desired, &desired.identity.tls_secret_name(), &pairs, more);
@@ -183,7 +183,7 @@ const SERVER_NAME_KEY: &str = "server-name";
 /// Returns the environment variables with which an agent connects to the members over TLS.
 pub(super) fn agent_env_vars(secret: &str) -> Vec<Value> {
     let all = [
-        (CA_ENV_VAR, CA_KEY),
+        (CA_ENV_VAR, CA_BUNDLE_KEY),
         (CLIENT_CERT_ENV_VAR, "operator.crt"),
         (CLIENT_KEY_ENV_VAR, "operator.key"),
         (SERVER_NAME_ENV_VAR, SERVER_NAME_KEY),
@@ -202,15 +202,15 @@ pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertific
     let changed = secret.metadata.annotations.as_ref()?.get(CHANGED_AT_ANNOTATION)?;
     let active = ActiveCertificates {
         server: read_key_pair(secret, "tls")?,
-        authorities: split_pem_bundle(&secret_text(secret, CA_KEY)?),
+        authorities: split_pem_bundle(&secret_text(secret, CA_BUNDLE_KEY)?),
         changed: changed.parse().ok()?,
         operator: read_key_pair(secret, "operator")?,
         user: read_key_pair(secret, "client")?,
         gateway: read_key_pair(secret, "gateway"),
-        accepted: split_pem_bundle(&secret_text(secret, CLIENT_CA_KEY)?),
+        accepted: split_pem_bundle(&secret_text(secret, CLIENT_CA_BUNDLE_KEY)?),
         peer: read_key_pair(secret, "peer")?,
         peer_client: read_key_pair(secret, "peer-client")?,
-        peers_accepted: split_pem_bundle(&secret_text(secret, PEER_CA_KEY)?),
+        peers_accepted: split_pem_bundle(&secret_text(secret, PEER_CA_BUNDLE_KEY)?),
     };
     active.is_well_formed().then_some(active)
 }
@@ -236,7 +236,7 @@ pub(crate) fn client_secret(
     let name = desired.identity.client_tls_secret_name();
     let anonymous = anonymous.map(|pair| (ANONYMOUS_CERTIFICATE_NAME, pair));
     let pairs: Vec<_> = [("tls", &active.user)].into_iter().chain(anonymous).collect();
-    let more = [(CA_KEY, active.authorities.concat())];
+    let more = [(CA_BUNDLE_KEY, active.authorities.concat())];
     render_secret(desired, &name, &pairs, more)
 }
 
@@ -253,7 +253,7 @@ pub(crate) fn etcd_user_secret(
     active: &ActiveCertificates,
 ) -> Value {
     let name = user_secret_name(user);
-    let more = [(CA_KEY, active.authorities.concat())];
+    let more = [(CA_BUNDLE_KEY, active.authorities.concat())];
     let mut secret = render_secret(desired, &name, &[("tls", pair)], more);
     // Setting `blockOwnerDeletion` requires an extra permission on the owner.
     let owner = user.controller_owner_ref(&());
@@ -296,10 +296,10 @@ pub(crate) fn read_cluster_cas(secret: &Secret) -> Option<ClusterCas> {
 
 /// Reads a user-provided server certificate and its CA bundle from a Secret.
 pub(crate) fn read_external_certificate(secret: &Secret) -> Option<ExternalCertificate> {
-    let authorities = match read_bundle(secret_bytes(secret, CA_KEY).unwrap_or_default()) {
+    let authorities = match read_bundle(secret_bytes(secret, CA_BUNDLE_KEY).unwrap_or_default()) {
         Ok(entries) => entries.into_iter().map(|entry| entry.pem).collect(),
         // `ExternalCertificate::check` reports a damaged block.
-        Err(_) => split_pem_bundle(&secret_text(secret, CA_KEY).unwrap_or_default()),
+        Err(_) => split_pem_bundle(&secret_text(secret, CA_BUNDLE_KEY).unwrap_or_default()),
     };
     Some(ExternalCertificate { server: read_key_pair(secret, "tls")?, authorities })
 }
@@ -341,7 +341,7 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificate
         "kind": "ConfigMap",
         "metadata": member_object_metadata(desired, &name),
         "immutable": true,
-        "data": {CA_KEY: active.accepted.concat(), PEER_CA_KEY: active.peers_accepted.concat()},
+        "data": {CA_BUNDLE_KEY: active.accepted.concat(), PEER_CA_BUNDLE_KEY: active.peers_accepted.concat()},
     })
 }
 
@@ -351,7 +351,7 @@ pub(crate) fn contains_active_cas(list: &ConfigMap, active: &ActiveCertificates)
         let text = list.data.as_ref().and_then(|data| data.get(key));
         text.is_some_and(|text| cas.iter().any(|signer| text.contains(signer)))
     };
-    has(CA_KEY, &active.accepted) && has(PEER_CA_KEY, &active.peers_accepted)
+    has(CA_BUNDLE_KEY, &active.accepted) && has(PEER_CA_BUNDLE_KEY, &active.peers_accepted)
 }
 
 fn render_secret<const N: usize>(
@@ -361,7 +361,7 @@ fn render_secret<const N: usize>(
     more: [(&str, String); N],
 ) -> Value {
     let pairs = pairs.iter().flat_map(|(name, pair)| {
-        secret_keys(name).into_iter().zip([&pair.certificate, &pair.key].map(String::clone))
+        key_pair_entry_names(name).into_iter().zip([&pair.certificate, &pair.key].map(String::clone))
     });
     let data = pairs.chain(more.map(|(key, text)| (key.to_owned(), text)));
     let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
@@ -375,7 +375,7 @@ fn render_secret<const N: usize>(
 }
 
 fn read_key_pair(secret: &Secret, name: &str) -> Option<CertKeyPair> {
-    let [certificate, key] = secret_keys(name).map(|key| secret_text(secret, &key));
+    let [certificate, key] = key_pair_entry_names(name).map(|key| secret_text(secret, &key));
     Some(CertKeyPair { certificate: certificate?, key: key? })
 }
 
@@ -398,7 +398,7 @@ mod tests {
     const SERVER_DNS_NAME: &str = "demo-client";
 
     fn read_from_files(ca: &[u8], certificate: &[u8], key: &[u8]) -> ExternalCertificate {
-        let data = [(CA_KEY, ca), ("tls.crt", certificate), ("tls.key", key)];
+        let data = [(CA_BUNDLE_KEY, ca), ("tls.crt", certificate), ("tls.key", key)];
         let data = data.map(|(name, bytes)| (name.to_owned(), ByteString(bytes.to_vec())));
         read_external_certificate(&Secret { data: Some(data.into()), ..Secret::default() })
             .expect("a certificate")

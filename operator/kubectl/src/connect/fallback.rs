@@ -9,7 +9,7 @@ use kube::{
 };
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum LoadError {
+pub(super) enum ConfigLoadError {
     #[error(transparent)]
     Kubeconfig(#[from] KubeconfigError),
     #[error("the kubeconfig's certificate authority is not valid PEM")]
@@ -21,7 +21,7 @@ pub(super) fn config_without_proxy(
     kubeconfig: &Kubeconfig,
     context: &Context,
     cluster: &Cluster,
-) -> Result<Config, LoadError> {
+) -> Result<Config, ConfigLoadError> {
     let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
     let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
     // The conversion reads the CA certificate from its file or its inline data.

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 pub(super) struct InvalidProxy;
 
 /// Returns the proxy that the environment sets for a server, or `None` for a direct connection.
-pub(super) fn select_from_env(
+pub(super) fn proxy_from_env(
     scheme: &str,
     host: &str,
     port: Option<u16>,
@@ -36,7 +36,7 @@ pub(super) fn select_from_env(
 }
 
 /// Rewrites a proxy URL so that kube reads it as Go does.
-pub(super) fn normalize(proxy: &str) -> Result<String, InvalidProxy> {
+pub(super) fn normalize_proxy_url(proxy: &str) -> Result<String, InvalidProxy> {
     let (scheme, rest) = proxy.split_once("://").unwrap_or(("http", proxy));
     let (scheme, default_port) = match scheme.to_lowercase().as_str() {
         "http" => ("http", 80),
@@ -65,7 +65,7 @@ fn matches_no_proxy_entry(entry: &str, host: &str, port: u16) -> bool {
     let ip = parse_ip(host);
     if let Some((network, bits)) = entry.split_once('/') {
         let range = parse_ip(network).zip(bits.parse().ok());
-        return ip.zip(range).is_some_and(|(ip, (network, bits))| is_in_range(ip, network, bits));
+        return ip.zip(range).is_some_and(|(ip, (network, bits))| is_in_subnet(ip, network, bits));
     }
     let (name, only_port) = split_port(entry);
     if name.is_empty() || only_port.is_some_and(|only| only.parse() != Ok(port)) {
@@ -94,7 +94,7 @@ fn parse_ip(text: &str) -> Option<IpAddr> {
     text.parse().ok().map(|ip: IpAddr| ip.to_canonical())
 }
 
-fn is_in_range(ip: IpAddr, network: IpAddr, bits: u32) -> bool {
+fn is_in_subnet(ip: IpAddr, network: IpAddr, bits: u32) -> bool {
     let (width, equal_bits) = match (ip, network) {
         (IpAddr::V4(a), IpAddr::V4(b)) => (32, (a.to_bits() ^ b.to_bits()).leading_zeros()),
         (IpAddr::V6(a), IpAddr::V6(b)) => (128, (a.to_bits() ^ b.to_bits()).leading_zeros()),
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     fn select_proxy(scheme: &str, host: &str, variables: &[(&str, &str)]) -> Option<String> {
-        select_from_env(scheme, host, Some(6443), |name| {
+        proxy_from_env(scheme, host, Some(6443), |name| {
             variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
         })
     }
@@ -165,9 +165,9 @@ mod tests {
             ("https://token@[::1]", "https://token:@[::1]:443"),
             ("socks5h://proxy", "socks5://proxy:1080"),
         ] {
-            assert_eq!(normalize(typed).unwrap(), expected);
+            assert_eq!(normalize_proxy_url(typed).unwrap(), expected);
         }
-        assert!(normalize("ftp://proxy").is_err());
-        assert!(normalize("http://user:pass/word@proxy").is_err());
+        assert!(normalize_proxy_url("ftp://proxy").is_err());
+        assert!(normalize_proxy_url("http://user:pass/word@proxy").is_err());
     }
 }

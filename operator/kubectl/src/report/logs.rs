@@ -41,7 +41,7 @@ pub(super) async fn collect_logs(
                 let pods: Api<Pod> = Api::namespaced(session.backend.kube.clone(), &namespace);
                 let log = fetch_log(&pods, &pod.name_any(), None, false).await;
                 let relevant =
-                    log.lines().filter(|line| is_relevant_line(line, &session.namespace, name));
+                    log.lines().filter(|line| is_cluster_or_global_line(line, &session.namespace, name));
                 let relevant: String = relevant.map(|line| format!("{line}\n")).collect();
                 parts.push((format!("log of the operator, {}", pod.name_any()), relevant));
             }
@@ -87,7 +87,7 @@ async fn fetch_log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous
 }
 
 /// Whether an operator log line (text or JSON) names this cluster or has no `cluster` field at all.
-fn is_relevant_line(line: &str, namespace: &str, name: &str) -> bool {
+fn is_cluster_or_global_line(line: &str, namespace: &str, name: &str) -> bool {
     let has_field = |field: &str, value: &str| {
         line.contains(&format!("{field}=\"{value}\""))
             || line.contains(&format!("\"{field}\":\"{value}\""))
@@ -98,11 +98,11 @@ fn is_relevant_line(line: &str, namespace: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::is_relevant_line;
+    use super::is_cluster_or_global_line;
 
     #[test]
     fn lines_about_other_clusters_are_excluded() {
-        let ours = |line| is_relevant_line(line, "shop", "demo");
+        let ours = |line| is_cluster_or_global_line(line, "shop", "demo");
         assert!(ours("INFO leading"));
         assert!(ours("INFO changed the cluster namespace=\"shop\" cluster=\"demo\""));
         assert!(ours(r#"{"level":"INFO","namespace":"shop","cluster":"demo"}"#));

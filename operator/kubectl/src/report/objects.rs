@@ -20,7 +20,7 @@ use super::format_read_error;
 use crate::{Session, status::belongs_to_cluster};
 
 /// The way to find the objects of one kind that belong to the cluster.
-enum MatchBy {
+enum ObjectFilter {
     Label,
     Reference,
     Event,
@@ -31,15 +31,15 @@ pub(super) async fn collect_objects(
     cluster: &EtcdCluster,
 ) -> Vec<(String, String)> {
     let kinds = [
-        (api_resource::<EtcdBackup>(), MatchBy::Reference),
-        (api_resource::<EtcdUser>(), MatchBy::Reference),
-        (api_resource::<StatefulSet>(), MatchBy::Label),
-        (api_resource::<Pod>(), MatchBy::Label),
-        (api_resource::<PersistentVolumeClaim>(), MatchBy::Label),
-        (api_resource::<Service>(), MatchBy::Label),
-        (api_resource::<ConfigMap>(), MatchBy::Label),
-        (api_resource::<PodDisruptionBudget>(), MatchBy::Label),
-        (api_resource::<Event>(), MatchBy::Event),
+        (api_resource::<EtcdBackup>(), ObjectFilter::Reference),
+        (api_resource::<EtcdUser>(), ObjectFilter::Reference),
+        (api_resource::<StatefulSet>(), ObjectFilter::Label),
+        (api_resource::<Pod>(), ObjectFilter::Label),
+        (api_resource::<PersistentVolumeClaim>(), ObjectFilter::Label),
+        (api_resource::<Service>(), ObjectFilter::Label),
+        (api_resource::<ConfigMap>(), ObjectFilter::Label),
+        (api_resource::<PodDisruptionBudget>(), ObjectFilter::Label),
+        (api_resource::<Event>(), ObjectFilter::Event),
     ];
     let own = serde_json::to_value(cluster).unwrap_or_default();
     let mut parts = vec![("EtcdCluster".to_owned(), to_redacted_yaml(own))];
@@ -57,14 +57,14 @@ async fn list_as_yaml(
     session: &Session,
     cluster: &EtcdCluster,
     kind: &ApiResource,
-    of: &MatchBy,
+    of: &ObjectFilter,
 ) -> String {
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
     let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
     let params = match of {
-        MatchBy::Label => ListParams::default().labels(&label),
-        MatchBy::Reference | MatchBy::Event => ListParams::default(),
+        ObjectFilter::Label => ListParams::default().labels(&label),
+        ObjectFilter::Reference | ObjectFilter::Event => ListParams::default(),
     };
     let list = match api.list(&params).await {
         Ok(list) => list.items,
@@ -72,9 +72,9 @@ async fn list_as_yaml(
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match of {
-        MatchBy::Label => true,
-        MatchBy::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
-        MatchBy::Event => it.data["involvedObject"]["name"]
+        ObjectFilter::Label => true,
+        ObjectFilter::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
+        ObjectFilter::Event => it.data["involvedObject"]["name"]
             .as_str()
             .is_some_and(|it| belongs_to_cluster(it, &name)),
     };

@@ -107,7 +107,7 @@ impl RestoreRequest<'_> {
     async fn submit(&mut self) -> Result<(), RequestError> {
         let mut awaits_cleanup = false;
         loop {
-            let cluster = match self.next_state().await {
+            let cluster = match self.next_cluster_update().await {
                 Err(WaitError::TimedOut) if awaits_cleanup => Err(RequestError::StaleVerdict),
                 state => state.map_err(RequestError::NotSubmitted),
             };
@@ -137,7 +137,7 @@ impl RestoreRequest<'_> {
         let mut last_message = String::new();
         loop {
             let cluster =
-                self.next_state().await.map_err(|cause| self.still_in_place_error(cause))?;
+                self.next_cluster_update().await.map_err(|cause| self.still_requested_error(cause))?;
             let cluster = cluster.ok_or(RequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
@@ -151,7 +151,7 @@ impl RestoreRequest<'_> {
                     Ok(false) => {}
                     Err(cause) => {
                         progress(&format!("the operator rejected the restore: {message}"));
-                        return Err(self.still_in_place_error(cause));
+                        return Err(self.still_requested_error(cause));
                     }
                 },
                 _ if annotation.is_none() => return Err(RequestError::Superseded),
@@ -165,7 +165,7 @@ impl RestoreRequest<'_> {
     }
 
     /// Returns the next state of the cluster, or `None` if it was deleted.
-    async fn next_state(&mut self) -> Result<Option<EtcdCluster>, WaitError> {
+    async fn next_cluster_update(&mut self) -> Result<Option<EtcdCluster>, WaitError> {
         loop {
             let next = self.changes.next();
             let change = match self.deadline {
@@ -203,7 +203,7 @@ impl RestoreRequest<'_> {
         RequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
     }
 
-    fn still_in_place_error(&self, cause: WaitError) -> RequestError {
+    fn still_requested_error(&self, cause: WaitError) -> RequestError {
         RequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
     }
 }

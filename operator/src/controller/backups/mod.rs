@@ -79,7 +79,7 @@ pub(super) struct BackupContext {
 pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
 /// The maximum time that the pod cache is expected to take to show a new pod.
-const POD_CACHE_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_POD_CACHE_LAG: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BackupError {
@@ -121,13 +121,13 @@ where
     Controller::for_stream(watches.backups, watches.store)
         .graceful_shutdown_on(shutdown)
         .watches_stream(watches.pods, of_pod)
-        .run(reconcile, on_error, Arc::new(context))
+        .run(reconcile, requeue_after_error, Arc::new(context))
         .for_each(|_| async {})
         .await;
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the controller requires this signature")]
-fn on_error(backup: Arc<EtcdBackup>, failed: &BackupError, _: Arc<BackupContext>) -> Requeue {
+fn requeue_after_error(backup: Arc<EtcdBackup>, failed: &BackupError, _: Arc<BackupContext>) -> Requeue {
     let (namespace, backup, error) = (backup.namespace(), backup.name_any(), error_chain(failed));
     warn!(namespace, backup, error, "failed to reconcile EtcdBackup, retrying");
     Requeue::requeue(RETRY_DELAY)
@@ -156,7 +156,7 @@ async fn reconcile(
         pod: pod.as_ref(),
         has_image: context.image.is_some(),
     };
-    if context.is_superseded(&seen).await? {
+    if context.is_obsolete_after_restore(&seen).await? {
         return context.delete_backup(&backup).await.map(|()| Requeue::await_change());
     }
     let now = context.backend.clock.now();
@@ -167,7 +167,7 @@ async fn reconcile(
             let why = format!("waiting for EtcdBackup {other} to finish");
             step = backup::blocked_backup_step(&seen, why, false, now);
         } else if !context.is_cache_current(&backup).await?
-            || (is_missing && context.has_live_pod(&backup, attempt.number - 1).await?)
+            || (is_missing && context.pod_exists_in_api(&backup, attempt.number - 1).await?)
         {
             return Ok(Requeue::requeue(RETRY_DELAY));
         } else if let Err(failed) = context.create_backup_pod(&backup, effective, attempt).await {
@@ -205,7 +205,7 @@ impl BackupContext {
         backup: &EtcdBackup,
     ) -> Result<Option<EtcdBackup>, BackupError> {
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
-        backups.get_opt(&backup.name_any()).await.map_err(failed_to("read the backup"))
+        backups.get_opt(&backup.name_any()).await.map_err(wrap_kube_error("read the backup"))
     }
 
     /// Whether the cached backup has the API server's current `resourceVersion`. In a stale cache, a completed backup
@@ -217,7 +217,7 @@ impl BackupContext {
 
     /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads the backup from the API server, because
     /// the cache drops the cluster ID of finished backups.
-    async fn is_superseded(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupError> {
+    async fn is_obsolete_after_restore(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupError> {
         let cached = seen.backup;
         let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
         if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
@@ -242,7 +242,7 @@ impl BackupContext {
         }
         let clusters: Api<EtcdCluster> = self.api(&backup.namespace().unwrap_or_default());
         let live = clusters.get_opt(&backup.spec.cluster_ref.name).await;
-        let live = live.map_err(failed_to("read the cluster"))?;
+        let live = live.map_err(wrap_kube_error("read the cluster"))?;
         Ok(live.as_ref().and_then(id))
     }
 
@@ -255,7 +255,7 @@ impl BackupContext {
         let (own, of) = (backup.name_any(), cluster_key(backup));
         let is_scheduled = backup.annotations().contains_key(SCHEDULED_ANNOTATION)
             && !own.starts_with(&log_backup_prefix(&of[1]));
-        self.priority.request_start(&of, &own, is_scheduled)?;
+        self.priority.check_may_start(&of, &own, is_scheduled)?;
         let pods = self.pods.state();
         let other_pods = pods.iter().filter_map(|pod| {
             let works_for = pod.labels().get(BACKUP_LABEL)?;
@@ -269,7 +269,7 @@ impl BackupContext {
             return Err(other.clone());
         }
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
-        slots.retain(|_, (_, since)| since.elapsed() < POD_CACHE_TIMEOUT);
+        slots.retain(|_, (_, since)| since.elapsed() < MAX_POD_CACHE_LAG);
         match slots.get(&of) {
             Some((other, _)) if *other != own => Err(other.clone()),
             _ => {
@@ -287,10 +287,10 @@ impl BackupContext {
 
     /// Whether the API server has a pod for `attempt`. The cache may not show a new pod yet, and treating such a pod as
     /// lost would start one attempt after another.
-    async fn has_live_pod(&self, backup: &EtcdBackup, attempt: u32) -> Result<bool, BackupError> {
+    async fn pod_exists_in_api(&self, backup: &EtcdBackup, attempt: u32) -> Result<bool, BackupError> {
         let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
-        let pod = pods.get_opt(&name).await.map_err(failed_to("read the pod"))?;
+        let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the pod"))?;
         let uid = backup.uid().unwrap_or_default();
         let own = pod.filter(|pod| is_owned_by(pod, &uid));
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
@@ -304,7 +304,7 @@ impl BackupContext {
     ) -> Option<AgentPod> {
         let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
         let uid = backup.metadata.uid.as_deref()?;
-        let own = pod_names(backup, attempts).into_iter().find_map(|name| {
+        let own = possible_pod_names(backup, attempts).into_iter().find_map(|name| {
             let pod = self.pods.get(&ObjectRef::new(&name).within(namespace))?;
             is_owned_by(&*pod, uid).then_some(pod)
         });
@@ -313,7 +313,7 @@ impl BackupContext {
 
     /// Returns the pods of all attempts before the last. Their results are already in the status.
     fn earlier_attempt_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
-        let last = pod_names(backup, attempts);
+        let last = possible_pod_names(backup, attempts);
         let uid = backup.uid().unwrap_or_default();
         let pods = self.pods.state();
         let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
@@ -336,10 +336,10 @@ impl BackupContext {
             secure_peers: false,
             volumes: None,
         };
-        let spare = self.drill_protection_args(cluster, &identity).await?;
+        let spare = self.keep_drill_backup_args(cluster, &identity).await?;
         let preflight =
             arguments::restore_preflight_args(backup, &self.api(&identity.namespace)).await;
-        let preflight = preflight.map_err(failed_to("read the backup that is to be restored"))?;
+        let preflight = preflight.map_err(wrap_kube_error("read the backup that is to be restored"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {
@@ -366,7 +366,7 @@ impl BackupContext {
         let pod = with_pull_policy(pod, self.pull_policy.as_deref());
         let made =
             create_agent_pod(&self.api(&identity.namespace), pod, &cluster.spec.resources).await;
-        if made.map_err(failed_to("create the pod"))? {
+        if made.map_err(wrap_kube_error("create the pod"))? {
             let (namespace, member) = (identity.namespace, &attempt.member);
             let pod = backup_pod_name(&backup.name_any(), attempt.number);
             info!(namespace, pod, member, "backing up");
@@ -376,7 +376,7 @@ impl BackupContext {
 
     /// Returns the agent arguments that protect a running drill's backup from pruning. Queries the API server, because
     /// the cache may not show a new drill.
-    async fn drill_protection_args(
+    async fn keep_drill_backup_args(
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,
@@ -386,7 +386,7 @@ impl BackupContext {
         }
         let clusters: Api<EtcdCluster> = self.api(&identity.namespace);
         let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
-        let drill = drill.map_err(failed_to("read the restore drill's EtcdCluster"))?;
+        let drill = drill.map_err(wrap_kube_error("read the restore drill's EtcdCluster"))?;
         let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
@@ -415,7 +415,7 @@ impl BackupContext {
         match backups.patch(&backup.name_any(), &params, &patch).await {
             Ok(noted) => Ok(Arc::new(noted)),
             Err(kube::Error::Api(answer)) if [403, 404].contains(&answer.code) => Ok(backup),
-            Err(error) => Err(failed_to("record the time of the backup")(error)),
+            Err(error) => Err(wrap_kube_error("record the time of the backup")(error)),
         }
     }
 
@@ -443,7 +443,7 @@ impl BackupContext {
                 let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
                 Box::pin(self.write_backup_status(backup, &status)).await
             }
-            written => written.map(|_| true).map_err(failed_to("write the status of the backup")),
+            written => written.map(|_| true).map_err(wrap_kube_error("write the status of the backup")),
         }
     }
 
@@ -498,18 +498,18 @@ impl BackupContext {
     async fn delete_backup(&self, backup: &EtcdBackup) -> Result<(), BackupError> {
         let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
         let deleted = delete_by_uid(&backups, &backup.name_any(), backup.uid()).await;
-        deleted.map_err(failed_to("delete an earlier EtcdBackup"))
+        deleted.map_err(wrap_kube_error("delete an earlier EtcdBackup"))
     }
 
     async fn delete_pod(&self, namespace: &str, pod: &AgentPod) -> Result<(), BackupError> {
         let uid = Some(pod.uid.clone());
         let deleted = delete_by_uid::<Pod>(&self.api(namespace), &pod.name, uid).await;
-        deleted.map_err(failed_to("delete the pod"))
+        deleted.map_err(wrap_kube_error("delete the pod"))
     }
 }
 
 /// Returns the possible names of an attempt's pod: the current format, and that of earlier builds.
-fn pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
+fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
 }
@@ -520,7 +520,7 @@ fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
     [backup.namespace().unwrap_or_default(), name]
 }
 
-fn failed_to(what: &'static str) -> impl FnOnce(kube::Error) -> BackupError {
+fn wrap_kube_error(what: &'static str) -> impl FnOnce(kube::Error) -> BackupError {
     move |error| BackupError::Kubernetes(what, error)
 }
 

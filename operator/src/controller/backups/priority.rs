@@ -19,7 +19,7 @@ pub(in crate::controller) struct BackupPriority(Mutex<BTreeMap<[String; 2], (Str
 impl BackupPriority {
     /// Checks whether the backup `name` may start. An on-demand backup always may, and is recorded as waiting. A
     /// scheduled backup may not while an on-demand one is waiting; the error is the name of the waiting backup.
-    pub(super) fn request_start(
+    pub(super) fn check_may_start(
         &self,
         cluster: &[String; 2],
         name: &str,
@@ -43,10 +43,10 @@ mod tests {
     async fn a_scheduled_backup_yields_while_a_requested_one_of_its_cluster_waits() {
         let [demo, other] = ["demo", "other"].map(|name| ["n".to_owned(), name.to_owned()]);
         let priority = BackupPriority::default();
-        assert_eq!(priority.request_start(&demo, "manual", false), Ok(()));
-        assert_eq!(priority.request_start(&demo, "nightly", true), Err("manual".to_owned()));
-        assert_eq!(priority.request_start(&other, "nightly", true), Ok(()));
+        assert_eq!(priority.check_may_start(&demo, "manual", false), Ok(()));
+        assert_eq!(priority.check_may_start(&demo, "nightly", true), Err("manual".to_owned()));
+        assert_eq!(priority.check_may_start(&other, "nightly", true), Ok(()));
         tokio::time::advance(PRIORITY_TIMEOUT).await;
-        assert_eq!(priority.request_start(&demo, "nightly", true), Ok(()));
+        assert_eq!(priority.check_may_start(&demo, "nightly", true), Ok(()));
     }
 }

@@ -109,7 +109,7 @@ async fn reconcile_unless_cached(
         trusts_issuer: tls.and_then(|tls| tls.trust_issuer_for_clients),
     };
     let result = match desired.paused {
-        true => reconciler.read_while_paused().await,
+        true => reconciler.read_without_rotating().await,
         false => reconciler.advance_rotation().await,
     };
     let (found, settled) = match result {
@@ -210,7 +210,7 @@ impl CertificateReconciler<'_> {
     }
 
     /// Returns the certificates of a paused cluster without changing anything.
-    async fn read_while_paused(&self) -> Result<(Certificates, bool), CertificateError> {
+    async fn read_without_rotating(&self) -> Result<(Certificates, bool), CertificateError> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_cluster_object::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
@@ -229,7 +229,7 @@ impl CertificateReconciler<'_> {
             (None, Some(before)) => return self.keep_while_disabling_tls(before).await,
             (None, None) => &TLS_WHILE_DISABLING,
         };
-        let signers = self.ensure_signers().await?;
+        let signers = self.ensure_cluster_cas().await?;
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
         let policy = match (self.trusts_issuer, &before) {
@@ -264,7 +264,7 @@ impl CertificateReconciler<'_> {
         let useless = if target.members_know && before.is_some() {
             BTreeSet::new()
         } else {
-            self.disjoint_trust_bundles(&next).await?
+            self.unusable_trust_bundles(&next).await?
         };
         let mut certificates = self.build_certificates(&next, problem, useless)?;
         if let Some(state) = &mut certificates.state {
@@ -290,7 +290,7 @@ impl CertificateReconciler<'_> {
         in_use: &ActiveCertificates,
     ) -> Result<(Certificates, bool), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
-        let useless = self.disjoint_trust_bundles(in_use).await?;
+        let useless = self.unusable_trust_bundles(in_use).await?;
         let is_settled = useless.is_empty();
         Ok((self.build_certificates(in_use, None, useless)?, is_settled))
     }
@@ -365,7 +365,7 @@ impl CertificateReconciler<'_> {
     }
 
     /// Returns the names of the running members' trusted-CA ConfigMaps that are missing or share no CA with `in_use`.
-    async fn disjoint_trust_bundles(
+    async fn unusable_trust_bundles(
         &self,
         in_use: &ActiveCertificates,
     ) -> Result<BTreeSet<String>, CertificateError> {
@@ -396,7 +396,7 @@ impl CertificateReconciler<'_> {
     }
 
     /// Loads the cluster's CAs and rotates those that are due. Creates new CAs if the CA Secret is missing.
-    async fn ensure_signers(&self) -> Result<ClusterCas, CertificateError> {
+    async fn ensure_cluster_cas(&self) -> Result<ClusterCas, CertificateError> {
         let (identity, now) = (&self.desired.identity, self.now());
         let kept = self.get_cluster_object::<Secret>(&identity.ca_secret_name()).await?;
         let known = kept.as_ref().and_then(render::read_cluster_cas);

@@ -24,7 +24,7 @@ impl CertificateReconciler<'_> {
         policy: ExternalCaPolicy,
     ) -> Result<ActiveCertificates, TlsError> {
         let next = before.next_step_with_policy(target, policy)?;
-        if !before.loses_ca_in(&next) || self.all_members_verify_with(&next).await? {
+        if !before.loses_ca_in(&next) || self.trusts_all_member_certificates(&next).await? {
             return Ok(next);
         }
         let target = DesiredCertificates { members_show: false, ..*target };
@@ -32,7 +32,7 @@ impl CertificateReconciler<'_> {
     }
 
     /// Whether every member presents client and peer certificates that the CAs in `next` can verify.
-    async fn all_members_verify_with(&self, next: &ActiveCertificates) -> Result<bool, TlsError> {
+    async fn trusts_all_member_certificates(&self, next: &ActiveCertificates) -> Result<bool, TlsError> {
         let (server, names) = (&next.server.certificate, self.client_facing_names());
         let (cas, operator) = (&next.authorities, Some(&next.operator));
         let client = TlsClient::from_server_certificate(cas, operator, server, &names)?;

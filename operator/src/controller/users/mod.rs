@@ -188,7 +188,7 @@ impl ReconcileRound<'_> {
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         for user in found.roles.keys().filter(|user| !target.contains_key(*user)) {
-            if self.has_live_user(user).await? {
+            if self.user_exists_in_api(user).await? {
                 return Ok(Err(format!("EtcdUser {user} is not in the operator's cache yet")));
             }
         }
@@ -218,7 +218,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Whether the API server has an EtcdUser of this name for this cluster, which the cache may not show yet.
-    async fn has_live_user(&self, user: &str) -> Result<bool, ReconcileFailed> {
+    async fn user_exists_in_api(&self, user: &str) -> Result<bool, ReconcileFailed> {
         let identity = &self.desired.identity;
         let users: Api<EtcdUser> =
             Api::namespaced(self.context.backend.kube.clone(), &identity.namespace);

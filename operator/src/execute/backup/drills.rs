@@ -43,7 +43,7 @@ impl Executor<'_> {
         };
         let backups: Api<EtcdBackup> = self.namespaced_api();
         let mut existing = backups.list(&ListParams::default()).await?.items;
-        if existing.iter().any(|it| self.may_prune_backups(it)) {
+        if existing.iter().any(|it| self.could_prune_drill_backup(it)) {
             // The drill stays due.
             return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
         }
@@ -99,7 +99,7 @@ impl Executor<'_> {
 
     /// Whether `backup` is a scheduled backup of this cluster that may already have a pod, unknown to the planner. That
     /// pod could prune the backup that the drill needs.
-    fn may_prune_backups(&self, backup: &EtcdBackup) -> bool {
+    fn could_prune_drill_backup(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
             && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())

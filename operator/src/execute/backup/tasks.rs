@@ -14,7 +14,7 @@ use crate::{
     error::{error_chain, permanent_rejection},
     execute::{Executor, WriteFailed, create_if_missing, delete_by_uid, force_delete},
     observe::{
-        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed, before_restore_value,
+        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed, before_restore_annotation,
     },
     plan::{BackupReason, Task},
     resources::{
@@ -169,7 +169,7 @@ impl Executor<'_> {
             }
             BackupReason::Restore(source) => (
                 BEFORE_RESTORE_ANNOTATION,
-                before_restore_value(source),
+                before_restore_annotation(source),
                 Some(source.store.clone()),
             ),
         };

@@ -25,8 +25,8 @@ enum HashComparison {
     Unknown(String),
 }
 
-const RESTORED_MESSAGE: &str = "etcd serves the restored backup";
-const COMPACTED_MESSAGE: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
+const DRILL_PASSED_MESSAGE: &str = "etcd serves the restored backup";
+const HISTORY_COMPACTED_MESSAGE: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
      compacted during the backup";
 
 impl Executor<'_> {
@@ -64,7 +64,7 @@ impl Executor<'_> {
         let status = found.map_err(|error| error_chain(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(HashComparison::Unknown(format!(
-                "{RESTORED_MESSAGE}, but its keys could not be compared because EtcdBackup {backup} no \
+                "{DRILL_PASSED_MESSAGE}, but its keys could not be compared because EtcdBackup {backup} no \
                  longer exists"
             )));
         };
@@ -75,11 +75,11 @@ impl Executor<'_> {
         let restored = match compact_and_hash(&member, revision, compacted).await {
             Ok(restored) => restored,
             Err(CallFailed::Compacted) => {
-                return Ok(HashComparison::Unknown(COMPACTED_MESSAGE.to_owned()));
+                return Ok(HashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned()));
             }
             Err(CallFailed::Undecided(after)) => {
                 let why =
-                    format!("{RESTORED_MESSAGE}, but comparing its keys timed out after {after:?}");
+                    format!("{DRILL_PASSED_MESSAGE}, but comparing its keys timed out after {after:?}");
                 return Ok(HashComparison::Unknown(why));
             }
             Err(refused @ CallFailed::Refused { code: Code::OutOfRange, .. }) => {
@@ -90,7 +90,7 @@ impl Executor<'_> {
             Err(failed) => return Err(error_chain(&failed)),
         };
         Ok(if compacted != Some(restored.compact_revision) {
-            HashComparison::Unknown(COMPACTED_MESSAGE.to_owned())
+            HashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned())
         } else if restored.hash == hash {
             HashComparison::Same
         } else {

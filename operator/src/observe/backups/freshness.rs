@@ -12,7 +12,7 @@ use crate::{api::EtcdBackup, cluster::quorum::quorum, observe::Observed};
 const MAX_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 /// The expected maximum time for members to stop.
-const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// How long to wait for pods to terminate before a new backup is required.
 const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
@@ -43,7 +43,7 @@ pub(in crate::observe) fn is_backup_fresh(
     let since = |time: Timestamp| now.duration_since(time);
     // There have been no writes since quorum was lost.
     let silent = quorum_lost_since(observed);
-    let was_last = |silent: Timestamp| silent.duration_since(last.ended) < STOP_TIMEOUT;
+    let was_last = |silent: Timestamp| silent.duration_since(last.ended) < MEMBER_STOP_TIMEOUT;
     if observed.replicas() > 0 {
         // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
         // slow too: a third would be no faster.

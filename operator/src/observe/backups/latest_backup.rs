@@ -32,13 +32,13 @@ type ObjectKey = (String, String);
 /// Shared record of the latest backup of every cluster.
 #[derive(Clone, Default)]
 pub struct LatestBackups {
-    known: Arc<Mutex<TrackerState>>,
+    known: Arc<Mutex<LatestBackupsState>>,
     /// Cache of the backup pods.
     pods: Arc<OnceLock<Store<Pod>>>,
 }
 
 #[derive(Default)]
-struct TrackerState {
+struct LatestBackupsState {
     clusters: BTreeMap<ObjectKey, LatestBackup>,
     /// Namespaces and names of the EtcdBackups seen so far in the current relist.
     listed: BTreeSet<ObjectKey>,
@@ -67,7 +67,7 @@ impl LatestBackups {
             Event::InitDone => {
                 let listed = std::mem::take(&mut known.listed);
                 for ((namespace, _), latest) in &mut known.clusters {
-                    latest.prune_deleted_upgrades(|name| {
+                    latest.forget_deleted_upgrade_backups(|name| {
                         listed.contains(&(namespace.clone(), name.to_owned()))
                     });
                 }
@@ -114,7 +114,7 @@ impl LatestBackups {
 
     /// Records the state of the log archiver pod. Returns when writes stopped being stored, tracked across pod
     /// replacements.
-    pub(in crate::observe) fn track_stall(
+    pub(in crate::observe) fn track_archiver_stall(
         &self,
         identity: &ClusterIdentity,
         is_enabled: bool,
@@ -131,7 +131,7 @@ impl LatestBackups {
         Some(since)
     }
 
-    fn lock(&self) -> MutexGuard<'_, TrackerState> {
+    fn lock(&self) -> MutexGuard<'_, LatestBackupsState> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -153,7 +153,7 @@ impl LatestBackups {
     }
 }
 
-impl TrackerState {
+impl LatestBackupsState {
     fn cluster_entry(&mut self, backup: &EtcdBackup) -> &mut LatestBackup {
         let cluster = backup.spec.cluster_ref.name.clone();
         let key = (backup.namespace().unwrap_or_default(), cluster);
@@ -247,7 +247,7 @@ impl LatestBackup {
     fn record_deletion(&mut self, backup: &EtcdBackup) {
         let name = backup.name_any();
         self.begun.take_if(|(begun, _)| *begun == name);
-        self.prune_deleted_upgrades(|other| other != name);
+        self.forget_deleted_upgrade_backups(|other| other != name);
         let is_final = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
         let created = backup.creation_timestamp().filter(|_| !is_final);
         let Some(created) = created.map(|it| it.0) else { return };
@@ -262,7 +262,7 @@ impl LatestBackup {
     }
 
     /// Drops incomplete pre-upgrade backups that no longer exist, so that the upgrade stops waiting for them.
-    fn prune_deleted_upgrades(&mut self, exists: impl Fn(&str) -> bool) {
+    fn forget_deleted_upgrade_backups(&mut self, exists: impl Fn(&str) -> bool) {
         let deleted = &mut self.deleted;
         self.upgrades.retain(|name, backup| {
             let stays = backup.is_complete || exists(name);
@@ -405,7 +405,7 @@ mod tests {
             (false, None, None),
             (true, silent(300), at(300)),
         ] {
-            assert_eq!(known.track_stall(&identity, is_enabled, pod.as_ref()), expected);
+            assert_eq!(known.track_archiver_stall(&identity, is_enabled, pod.as_ref()), expected);
         }
     }
 

@@ -56,7 +56,7 @@ impl BackupsView {
             archiver.wants_backup =
                 tracker.clamp_request_time(identity, archiver.wants_backup, now);
         }
-        let stalled_since = tracker.track_stall(identity, is_enabled, archiver.as_ref());
+        let stalled_since = tracker.track_archiver_stall(identity, is_enabled, archiver.as_ref());
         let log = ContinuousBackupView::new(archiver, stalled_since, status);
         if is_stopped {
             // A stopped cluster's data does not change, and it has no member to back up.

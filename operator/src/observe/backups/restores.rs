@@ -52,7 +52,7 @@ pub(crate) const OUTAGE_PREFIX: &str = "outage-";
 
 /// Returns the `before-restore` annotation value for this restore. It includes the replaced cluster's ID, because the
 /// restored cluster has different data and needs its own backup.
-pub(crate) fn before_restore_value(source: &RestoreSource) -> String {
+pub(crate) fn before_restore_annotation(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
 }
@@ -130,14 +130,14 @@ impl Observed {
 
 /// Why the source of a restore could not be resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum SourceError {
+enum RestoreSourceError {
     /// The API server did not answer, and the next reconcile asks again.
     Transient(String),
     /// The user has to fix the request or the spec.
     Permanent(String),
 }
 
-impl SourceError {
+impl RestoreSourceError {
     fn from_api_error(action: &str, error: &kube::Error) -> Self {
         Self::Transient(format!("failed to {action}: {}", error_chain(error)))
     }
@@ -148,7 +148,7 @@ impl SourceError {
     }
 }
 
-impl From<String> for SourceError {
+impl From<String> for RestoreSourceError {
     fn from(message: String) -> Self {
         Self::Permanent(message)
     }
@@ -281,7 +281,7 @@ impl RestoreResolver<'_> {
                 self.build_view(Ok(source), first)
             }
             Err(error) => {
-                request.is_source_unknown = matches!(error, SourceError::Transient(_));
+                request.is_source_unknown = matches!(error, RestoreSourceError::Transient(_));
                 self.build_view(Err(error), PreRestoreBackup::Done)
             }
         };
@@ -290,7 +290,7 @@ impl RestoreResolver<'_> {
 
     fn build_view(
         &self,
-        source: Result<RestoreSource, SourceError>,
+        source: Result<RestoreSource, RestoreSourceError>,
         first: PreRestoreBackup,
     ) -> RestoreView {
         let source = match source {
@@ -299,7 +299,7 @@ impl RestoreResolver<'_> {
             _ if self.desired.version < MIN_RESTORE_VERSION && !self.is_drill() => Err(format!(
                 "restoring requires etcd {MIN_RESTORE_VERSION} or later: raise spec.version"
             )),
-            source => source.map_err(SourceError::into_message),
+            source => source.map_err(RestoreSourceError::into_message),
         };
         RestoreView { source, pod: self.stores.restore_pod(&self.desired.identity), first }
     }
@@ -308,7 +308,7 @@ impl RestoreResolver<'_> {
         self.cluster.annotations().contains_key(DRILL_ANNOTATION)
     }
 
-    async fn resolve_bootstrap_source(&self) -> Option<Result<RestoreSource, SourceError>> {
+    async fn resolve_bootstrap_source(&self) -> Option<Result<RestoreSource, RestoreSourceError>> {
         let restore = &self.cluster.spec.bootstrap.as_ref()?.restore;
         if restore.is_unset() {
             return None;
@@ -357,7 +357,7 @@ impl RestoreResolver<'_> {
         parsed: Result<ParsedRequest<'_>, String>,
         observed: &Observed,
         (since, now): (Timestamp, Timestamp),
-    ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), SourceError> {
+    ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError> {
         let parsed = parsed?;
         let source = RestoreSource {
             replaces: Some(id.to_owned()),
@@ -387,7 +387,7 @@ impl RestoreResolver<'_> {
         &self,
         target: &str,
         value: &str,
-    ) -> Result<RestoreSource, SourceError> {
+    ) -> Result<RestoreSource, RestoreSourceError> {
         let (to, name) = match target.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
             true => (None, LATEST_TARGET),
             false => {
@@ -415,10 +415,10 @@ impl RestoreResolver<'_> {
     }
 
     /// Lists the EtcdBackups that the operator created for clusters with this name.
-    async fn list_managed_backups(&self) -> Result<Vec<EtcdBackup>, SourceError> {
+    async fn list_managed_backups(&self) -> Result<Vec<EtcdBackup>, RestoreSourceError> {
         let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
         let known = self.backup_api().list(&ListParams::default().labels(&label)).await;
-        Ok(known.map_err(|error| SourceError::from_api_error("list EtcdBackups", &error))?.items)
+        Ok(known.map_err(|error| RestoreSourceError::from_api_error("list EtcdBackups", &error))?.items)
     }
 
     /// Returns the state of the backup of the current data that precedes the restore.
@@ -427,8 +427,8 @@ impl RestoreResolver<'_> {
         source: &RestoreSource,
         observed: &Observed,
         (since, now): (Timestamp, Timestamp),
-    ) -> Result<(PreRestoreBackup, Option<BackupWaitReason>), SourceError> {
-        let (identity, before) = (&self.desired.identity, before_restore_value(source));
+    ) -> Result<(PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError> {
+        let (identity, before) = (&self.desired.identity, before_restore_annotation(source));
         let known = self.list_managed_backups().await?;
         let is_for_this = |it: &&EtcdBackup| {
             it.annotations().get(BEFORE_RESTORE_ANNOTATION).is_some_and(|it| *it == before)
@@ -466,11 +466,11 @@ impl RestoreResolver<'_> {
         })
     }
 
-    async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, SourceError> {
+    async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, RestoreSourceError> {
         let namespace = &self.desired.identity.namespace;
         let found = self.backup_api().get_opt(name).await;
         let found = found.map_err(|error| {
-            SourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
+            RestoreSourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
         })?;
         let backup =
             found.ok_or_else(|| format!("there is no EtcdBackup named {name} in {namespace}"))?;
@@ -479,7 +479,7 @@ impl RestoreResolver<'_> {
         let is_unknown = status.attempts == 0 && status.store.is_none();
         if is_unknown
             && !self.cluster.is_bootstrapped()
-            && let Some(found) = self.resolve_statusless_backup(name, spec).await?
+            && let Some(found) = self.resolve_backup_without_status(name, spec).await?
         {
             return Ok(found);
         }
@@ -520,7 +520,7 @@ impl RestoreResolver<'_> {
     }
 
     /// Returns the current `spec.backup`. For a drill cluster, which has none, returns that of its owner.
-    async fn current_backup_options(&self) -> Result<Option<BackupOptions>, SourceError> {
+    async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
         if !self.is_drill() {
             return Ok(self.cluster.spec.backup.clone());
         }
@@ -529,20 +529,20 @@ impl RestoreResolver<'_> {
         Ok(self.read_cluster(of).await?.and_then(|it| it.spec.backup))
     }
 
-    async fn read_cluster(&self, name: &str) -> Result<Option<EtcdCluster>, SourceError> {
+    async fn read_cluster(&self, name: &str) -> Result<Option<EtcdCluster>, RestoreSourceError> {
         let clusters: Api<EtcdCluster> =
             Api::namespaced(self.kube.clone(), &self.desired.identity.namespace);
         let found = clusters.get_opt(name).await;
-        found.map_err(|it| SourceError::from_api_error(&format!("read EtcdCluster {name}"), &it))
+        found.map_err(|it| RestoreSourceError::from_api_error(&format!("read EtcdCluster {name}"), &it))
     }
 
     /// Resolves an EtcdBackup without a status, as left by a tool that copies namespaces, by its name in the store.
     /// Returns `None` if it belongs to another cluster that is bootstrapped, because it may then be pending.
-    async fn resolve_statusless_backup(
+    async fn resolve_backup_without_status(
         &self,
         name: &str,
         spec: EtcdBackupSpec,
-    ) -> Result<Option<RestoreSource>, SourceError> {
+    ) -> Result<Option<RestoreSource>, RestoreSourceError> {
         let (namespace, of) = (&self.desired.identity.namespace, &spec.cluster_ref.name);
         let is_other = *of != self.desired.identity.name;
         if is_other && self.read_cluster(of).await?.is_some_and(|it| it.is_bootstrapped()) {

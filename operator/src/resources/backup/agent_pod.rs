@@ -41,7 +41,7 @@ pub const RESTORE_CONTAINER: &str = "restore";
 /// The name of the init container that copies an existing data directory.
 pub const COPY_CONTAINER: &str = "copy";
 /// The loopback port on which a temporary etcd serves the copied data directory.
-const COPY_READER_PORT: u16 = 12379;
+const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
@@ -221,7 +221,7 @@ pub fn restore_pod(
     spec["initContainers"] = match from.is_data_dir {
         true => {
             let copy = copy_container(image, from, template::agent_resources(&resources));
-            json!([copy, copy_reader_container(desired, from.size), fetch])
+            json!([copy, etcd_sidecar_container(desired, from.size), fetch])
         }
         false => json!([fetch]),
     };
@@ -242,12 +242,12 @@ fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value 
 }
 
 /// The resource requests of the temporary etcd that serves a copied data directory.
-const COPY_READER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
+const ETCD_SIDECAR_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 /// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. Its proxy
 /// variables name a closed port, so that it cannot dial the members in that WAL, which may still be running.
-fn copy_reader_container(desired: &Desired, size: Option<i64>) -> Value {
-    let (clients, peers) = (COPY_READER_PORT, COPY_READER_PORT + 1);
+fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
+    let (clients, peers) = (ETCD_SIDECAR_PORT, ETCD_SIDECAR_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
     let flags = [
         "--name=copy".to_owned(),
@@ -261,14 +261,14 @@ fn copy_reader_container(desired: &Desired, size: Option<i64>) -> Value {
         // Disable the quota, because a `NOSPACE` alarm would end up in the snapshot.
         "--quota-backend-bytes=-1".to_owned(),
     ];
-    let proxies = crate::resources::seed_pod::DEAD_PROXY_ENV
+    let proxies = crate::resources::seed_pod::UNREACHABLE_PROXY_ENV
         .map(|(name, value)| json!({"name": name, "value": value}));
     let mut resources = with_snapshot_storage(&desired.resources, size);
     // It runs alongside the restore container, which already requests as much as a member.
     let requests = resources.requests.get_or_insert_default();
     requests.retain(|name, _| name == "ephemeral-storage");
     requests.extend(
-        COPY_READER_REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))),
+        ETCD_SIDECAR_REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))),
     );
     json!({
         "name": "etcd",
@@ -319,7 +319,7 @@ fn fetch_arguments(
         &folder.unwrap_or_default(),
     ]);
     arguments.extend(if from.is_data_dir {
-        to_strings(["--file", &from.backup, "--served-at", &COPY_READER_PORT.to_string()])
+        to_strings(["--file", &from.backup, "--served-at", &ETCD_SIDECAR_PORT.to_string()])
     } else if from.is_file {
         to_strings(["--file", &from.backup])
     } else if from.backup.starts_with(TARGET_PREFIX) {

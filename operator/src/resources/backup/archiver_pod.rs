@@ -74,8 +74,8 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     spec["restartPolicy"] = json!("Always");
     spec["activeDeadlineSeconds"] = Value::Null;
     // An `emptyDir` volume would block `kubectl drain` by default, and the cluster autoscaler too.
-    remove_staging_entry(&mut container["volumeMounts"]);
-    remove_staging_entry(&mut spec["volumes"]);
+    remove_staging_volume_entry(&mut container["volumeMounts"]);
+    remove_staging_volume_entry(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
     let labels = choose_labels(desired, &mut spec);
     let annotations = template::inherited_annotations(&desired.pod_template);
@@ -135,7 +135,7 @@ pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> 
     Some(pod)
 }
 
-fn remove_staging_entry(named: &mut Value) {
+fn remove_staging_volume_entry(named: &mut Value) {
     if let Value::Array(items) = named {
         items.retain(|it| it["name"] != "staging");
     }

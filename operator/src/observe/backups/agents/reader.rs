@@ -12,20 +12,20 @@ use crate::{
 };
 
 /// Once the sidecar has restarted more often than this, its last exit is reported even while it is running again.
-const MAX_TOLERATED_RESTARTS: i32 = 2;
+const MAX_SIDECAR_RESTARTS: i32 = 2;
 
 /// Log fragments that show that etcd 3.6 found v2 keys. The first is for keys in the WAL, and is a stack frame because
 /// the error message itself is cut off. The second is for keys in a Raft snapshot.
 const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
 /// Returns why the etcd sidecar last exited. Returns `None` if the agent container has finished, or if the sidecar is
-/// running and has restarted at most `MAX_TOLERATED_RESTARTS` times.
+/// running and has restarted at most `MAX_SIDECAR_RESTARTS` times.
 pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
     let reader = container(ETCD_CONTAINER)?;
     let is_running = reader.state.as_ref().is_some_and(|it| it.running.is_some());
-    let may_succeed = is_running && reader.restart_count <= MAX_TOLERATED_RESTARTS;
+    let may_succeed = is_running && reader.restart_count <= MAX_SIDECAR_RESTARTS;
     if may_succeed || container(AGENT_CONTAINER).and_then(terminated_state).is_some() {
         return None;
     }
