@@ -90,7 +90,7 @@ struct RetainedVersions {
 }
 
 /// Placeholder row number for a version after the compacted revision. Such versions are always hashed.
-const UNCOMPACTED_ROW: u64 = u64::MAX;
+const ROW_AFTER_COMPACTION: u64 = u64::MAX;
 
 impl RetainedVersions {
     fn contains(&self, number: u64) -> bool {
@@ -128,13 +128,13 @@ impl RetainedVersions {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compacted { UNCOMPACTED_ROW } else { number };
+                    let this = if at.main > compacted { ROW_AFTER_COMPACTION } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
-                    if let Some(before) = before.filter(|it| *it != UNCOMPACTED_ROW) {
+                    if let Some(before) = before.filter(|it| *it != ROW_AFTER_COMPACTION) {
                         kept.set(before, false);
                     }
-                    if !at.is_deletion && this != UNCOMPACTED_ROW {
+                    if !at.is_deletion && this != ROW_AFTER_COMPACTION {
                         kept.set(this, true);
                     }
                 }

@@ -15,12 +15,12 @@ pub(super) const META_PAGE_FLAG: u16 = 4;
 
 pub(super) const BUCKET_LEAF_FLAG: u32 = 1;
 
-const MAGIC: u32 = 0xED0C_DAED;
+const BBOLT_MAGIC: u32 = 0xED0C_DAED;
 const FORMAT_VERSION: u32 = 2;
 /// Freelist page number meaning that no freelist is stored. bbolt rebuilds it when it opens the file.
 const NO_FREE_LIST: u64 = u64::MAX;
 /// Size in bytes of a meta record, including its checksum.
-pub(super) const META_SIZE: usize = 64;
+pub(super) const META_RECORD_SIZE: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
@@ -124,7 +124,7 @@ pub(super) struct MetaPage {
 impl MetaPage {
     /// Decodes a meta record. Returns `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let is_valid = u32_at(bytes, 0)? == MAGIC
+        let is_valid = u32_at(bytes, 0)? == BBOLT_MAGIC
             && u32_at(bytes, 4)? == FORMAT_VERSION
             && u64_at(bytes, 56)? == checksum(&bytes[..56]);
         let page_size = u32_at(bytes, 8)?;
@@ -137,7 +137,7 @@ impl MetaPage {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let numbers = [MAGIC, FORMAT_VERSION, self.page_size, 0];
+        let numbers = [BBOLT_MAGIC, FORMAT_VERSION, self.page_size, 0];
         let mut bytes: Vec<u8> = numbers.iter().flat_map(|it| it.to_le_bytes()).collect();
         let numbers = [self.page, 0, NO_FREE_LIST, self.pages, self.transaction];
         bytes.extend(numbers.iter().flat_map(|it| it.to_le_bytes()));

@@ -8,7 +8,7 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 use bytes::Bytes;
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 
-use crate::pages::{META_SIZE, MetaPage, PAGE_HEADER_SIZE, Page, ReadError, Row, u64_at};
+use crate::pages::{META_RECORD_SIZE, MetaPage, PAGE_HEADER_SIZE, Page, ReadError, Row, u64_at};
 
 /// Number of bytes of child pages to fetch in one request. At least one page is always fetched.
 const READ_AHEAD_BYTES: u64 = 256 << 10;
@@ -46,7 +46,7 @@ impl Database {
         // The second meta record starts the second page. The page size is stored in the meta records, so try each size.
         let second = (9..=16).map(|power| 1_u64 << power);
         for page in std::iter::once(0).chain(second) {
-            let (from, length) = (page + PAGE_HEADER_SIZE as u64, META_SIZE as u64);
+            let (from, length) = (page + PAGE_HEADER_SIZE as u64, META_RECORD_SIZE as u64);
             if from + length > size {
                 break;
             }

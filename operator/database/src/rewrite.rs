@@ -26,7 +26,7 @@ const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
 /// TTL in seconds for a lease that existed at the target revision but had expired by the time of the snapshot. Its
 /// original TTL is unknown.
-const EXPIRED_LEASE_TTL: i64 = 60;
+const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 /// Maximum number of leases tracked during a rewrite.
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
@@ -159,12 +159,12 @@ impl SnapshotOutput {
 }
 
 /// Writes rows to pages and flushes them to the output. Without an output, it only computes the layout.
-struct PageSink<'a> {
+struct RowWriter<'a> {
     writer: DatabaseWriter,
     output: Option<&'a mut SnapshotOutput>,
 }
 
-impl PageSink<'_> {
+impl RowWriter<'_> {
     async fn write_row(&mut self, row: Row) -> Result<(), RewriteError> {
         self.writer.put(row.key, row.value);
         if self.writer.buffered_len() < FLUSH_THRESHOLD_BYTES {
@@ -276,7 +276,7 @@ impl Rewriter<'_> {
         &self,
         output: Option<&mut SnapshotOutput>,
     ) -> Result<(Bytes, RewriteOutcome), RewriteError> {
-        let mut pages = PageSink { writer: DatabaseWriter::new(self.from.page_size()), output };
+        let mut pages = RowWriter { writer: DatabaseWriter::new(self.from.page_size()), output };
         let (revision, mut leases) = self.copy_keys(&mut pages).await?;
         pages.writer.end_bucket(KEY_BUCKET);
         let compacted = self.edit.begin_at.map(|_| Row {
@@ -293,7 +293,7 @@ impl Rewriter<'_> {
             } else if bucket.name == LEASE_BUCKET {
                 let leases = std::mem::take(&mut leases).into_iter();
                 let leases = leases.map(|(id, granted)| {
-                    let ttl = granted.unwrap_or(EXPIRED_LEASE_TTL);
+                    let ttl = granted.unwrap_or(EXPIRED_LEASE_TTL_SECONDS);
                     let lease = Lease { id: id.cast_signed(), granted: ttl, left: 0 };
                     (lease.to_row(), granted.is_some())
                 });
@@ -311,7 +311,7 @@ impl Rewriter<'_> {
     }
 
     /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
-    async fn copy_keys(&self, pages: &mut PageSink<'_>) -> Result<(i64, LeaseTtls), RewriteError> {
+    async fn copy_keys(&self, pages: &mut RowWriter<'_>) -> Result<(i64, LeaseTtls), RewriteError> {
         let (mut last, mut leases) = (self.compacted.max(1), LeaseTtls::new());
         let mut rows = self.from.rows_in_bucket(KEY_BUCKET).await?;
         while let Some(row) = rows.next().await? {
@@ -353,7 +353,7 @@ impl Rewriter<'_> {
         &self,
         later: &ReplaySource<'_>,
         after: i64,
-        pages: &mut PageSink<'_>,
+        pages: &mut RowWriter<'_>,
         leases: &mut LeaseTtls,
     ) -> Result<i64, RewriteError> {
         let (to, mut last) = (self.edit.to.unwrap_or(i64::MAX), after);

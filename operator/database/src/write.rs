@@ -80,7 +80,7 @@ impl DatabaseWriter {
 
     /// Finishes the current bucket and gives it `name`. The next row starts a new bucket.
     pub fn end_bucket(&mut self, name: impl Into<Bytes>) {
-        let root = self.end_tree();
+        let root = self.finish_tree();
         self.buckets.insert(name.into(), root);
     }
 
@@ -102,7 +102,7 @@ impl DatabaseWriter {
             let what = ItemValue::Bucket(page);
             self.push_item(0, NodeItem { key, what });
         }
-        let page = self.end_tree();
+        let page = self.finish_tree();
         let pages = self.next;
         let last = self.take_pages();
         for transaction in [0, 1] {
@@ -120,16 +120,16 @@ impl DatabaseWriter {
         if !node.items.is_empty()
             && PAGE_HEADER_SIZE + node.bytes + item.encoded_len() > self.page_size
         {
-            self.end_full_page(level);
+            self.flush_full_node(level);
         }
         self.append_to_node(level, item);
     }
 
     /// Writes out the full node at `level`. A branch node moves its last item to the next node, so that node cannot end
     /// up with only one child.
-    fn end_full_page(&mut self, level: usize) {
+    fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
-            return self.end_page(level);
+            return self.flush_node(level);
         }
         let node = &mut self.levels[level];
         // With long keys, three items may not fit in one page. The node then uses overflow pages.
@@ -137,7 +137,7 @@ impl DatabaseWriter {
             && let Some(last) = node.items.pop()
         {
             node.bytes -= last.encoded_len();
-            self.end_page(level);
+            self.flush_node(level);
             self.append_to_node(level, last);
         }
     }
@@ -149,7 +149,7 @@ impl DatabaseWriter {
     }
 
     /// Writes the node at `level` as a page, and adds a pointer to it to the level above.
-    fn end_page(&mut self, level: usize) {
+    fn flush_node(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
         let key = node.items.first().map(|it| it.key.clone()).unwrap_or_default();
         let what = ItemValue::Page(self.write_node(&node));
@@ -157,10 +157,10 @@ impl DatabaseWriter {
     }
 
     /// Writes the remaining nodes of the current tree and returns its root page number.
-    fn end_tree(&mut self) -> u64 {
+    fn finish_tree(&mut self) -> u64 {
         let mut level = 0;
         while level + 1 < self.levels.len() {
-            self.end_page(level);
+            self.flush_node(level);
             level += 1;
         }
         let root = std::mem::take(&mut self.levels).pop();

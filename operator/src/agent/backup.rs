@@ -3,7 +3,7 @@
 //!
 //! Invariants: the backup contains every write that was acknowledged before the agent started. The manifest is written
 //! last. A backup that is already in the store is not taken again. A backup of the same name from an earlier cluster is
-//! reused only with `--only-found`, or if the EtcdBackup was created within `COPY_DETECTION_PERIOD` of its cluster.
+//! reused only with `--only-found`, or if the EtcdBackup was created within `ASSUME_COPY_WITHIN` of its cluster.
 
 use std::sync::Arc;
 
@@ -38,11 +38,11 @@ pub(super) async fn run_backup(
 ) -> Result<AgentOutcome, BackupError> {
     let packer = Packer::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
     let store = open_store(&job.store, &job.cluster.directory(job.store.prefix()), context).await?;
-    let taken = take_and_upload(job, context, &store, packer).await;
+    let taken = take_and_upload_backup(job, context, &store, packer).await;
     restore_preflight::check_restore_target(job, context, &store, taken).await
 }
 
-async fn take_and_upload(
+async fn take_and_upload_backup(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
@@ -154,10 +154,10 @@ enum EarlierBackupMatch {
 }
 
 /// An EtcdBackup created less than this long after its EtcdCluster is assumed to be a copy from an earlier cluster.
-const COPY_DETECTION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
+const ASSUME_COPY_WITHIN: SignedDuration = SignedDuration::from_mins(10);
 /// An EtcdBackup created at least this long after its EtcdCluster is assumed to request a new backup. Before that, it
 /// could be a copy made during a disaster recovery.
-const DISASTER_RECOVERY_PERIOD: SignedDuration = SignedDuration::from_hours(7 * 24);
+const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` requests a backup of the current data, regardless of the backups already in the store.
 fn requests_current_data(job: &BackupJob) -> bool {
@@ -168,9 +168,9 @@ fn requests_current_data(job: &BackupJob) -> bool {
 fn match_earlier_backup(job: &BackupJob) -> EarlierBackupMatch {
     let since = job.cluster_since.unwrap_or(job.time);
     let age = job.time.duration_since(since);
-    if job.only_found || age < COPY_DETECTION_PERIOD {
+    if job.only_found || age < ASSUME_COPY_WITHIN {
         EarlierBackupMatch::Same
-    } else if age < DISASTER_RECOVERY_PERIOD {
+    } else if age < ASSUME_NEW_BACKUP_AFTER {
         EarlierBackupMatch::Unclear
     } else {
         EarlierBackupMatch::Other
@@ -230,12 +230,12 @@ mod tests {
     use super::*;
     use crate::agent::{
         ClusterPath,
-        fixtures::{HISTORY, at_hour, manifest, memory_store, parse_job},
+        fixtures::{HISTORY, time_at_hour, manifest, memory_store, parse_job},
     };
 
     /// Returns the manifest of a backup that was requested at `hour`.
     fn manifest_at_hour(hour: u32, scheduled: bool) -> Manifest {
-        let manifest = manifest("b", at_hour(hour), 100, HISTORY);
+        let manifest = manifest("b", time_at_hour(hour), 100, HISTORY);
         Manifest { scheduled, ..serde_json::from_value(manifest).expect("a manifest") }
     }
 
@@ -269,7 +269,7 @@ mod tests {
         let store = memory_store();
         for (uid, hour) in has {
             let cluster: ClusterPath = format!("shop/demo/{uid}").parse().expect("a name");
-            let stem = backup_file_stem(at_hour(*hour), 100, "b");
+            let stem = backup_file_stem(time_at_hour(*hour), 100, "b");
             let path = cluster.directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let manifest = Manifest {
                 cluster: cluster.to_string(),
@@ -278,7 +278,7 @@ mod tests {
             };
             upload_manifest(&store, &manifest).await.expect("room");
         }
-        let job = BackupJob { time: at_hour(6) + age, only_found, ..backup_job(false) };
+        let job = BackupJob { time: time_at_hour(6) + age, only_found, ..backup_job(false) };
         match find_existing_backup(&store, &job, 200).await {
             Ok(Some(found)) => found.manifest.cluster,
             Ok(None) => "new".to_owned(),

@@ -17,10 +17,10 @@ use super::{
     },
     fetch_error::{FetchError, NearestRevisions},
     latest,
-    log::{HistoryId, LogChain, LogEntry, LogSpan, build_chain, read_entries},
+    log::{HistoryId, LogChain, LogEntry, LogSpan, build_log_chain, read_entries},
     packing::{Identities, decrypt_stream, read_chunks},
     selection::{
-        LogFilesByHistory, RestoreSelection, backup_history, log_files_for,
+        LogFilesByHistory, RestoreSelection, history_id_of, log_files_for,
         select_with_remaining_log,
     },
 };
@@ -28,7 +28,7 @@ use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
 /// The maximum gap between a restore's target time and the last log timestamp before that time. A running log archiver
 /// writes a timestamp at least every five minutes, so a longer gap means that writes may be missing.
-const MAX_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
+const MAX_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy)]
 pub(super) struct BackupQuery<'a> {
@@ -63,7 +63,7 @@ pub(super) async fn select_backup(
     let clusters = list_files_by_uid(store, cluster, query.prefix).await?;
     let (mut found, mut nearest) = (Vec::new(), NearestRevisions::default());
     for of_uid in clusters.values() {
-        found.extend(search_cluster(store, query, of_uid, &mut nearest).await?);
+        found.extend(search_cluster_files(store, query, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
@@ -104,7 +104,7 @@ async fn not_found_error(
 }
 
 /// Searches the files of one cluster UID for a match.
-async fn search_cluster(
+async fn search_cluster_files(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     files: &ClusterFiles,
@@ -128,7 +128,7 @@ async fn search_cluster(
             let known =
                 revision_at_time(store, query.keys, &backups, &files.log, time, nearest).await?;
             let Some((history, to, logged)) = known else { return Ok(Vec::new()) };
-            backups.retain(|it| backup_history(it) == Some(history));
+            backups.retain(|it| history_id_of(it) == Some(history));
             (to, Some(logged))
         }
         None => {
@@ -166,17 +166,17 @@ async fn select_via_previous_backup(
     backup: &StoredBackup,
     files: &ClusterFiles,
 ) -> Result<Option<RestoreSelection>, FetchError> {
-    let (of, history) = (&backup.manifest, backup_history(backup));
+    let (of, history) = (&backup.manifest, history_id_of(backup));
     for file in &files.manifests {
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let it = &stored.manifest;
         let is_before =
-            it.revision < of.revision && history.is_some() && backup_history(&stored) == history;
+            it.revision < of.revision && history.is_some() && history_id_of(&stored) == history;
         if !is_before || !query.can_read(&stored) || it.authentication != of.authentication {
             continue;
         }
         let LogChain { files, last } =
-            build_chain(log_files_for(&stored, &files.log), it.revision, of.revision);
+            build_log_chain(log_files_for(&stored, &files.log), it.revision, of.revision);
         if last != of.revision {
             return Ok(None);
         }
@@ -205,9 +205,9 @@ fn select_for_revision(
     let mut found: BTreeMap<Option<HistoryId>, RestoreSelection> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
         let LogChain { files, last } =
-            build_chain(log_files_for(backup, log), backup.manifest.revision, to);
+            build_log_chain(log_files_for(backup, log), backup.manifest.revision, to);
         nearest.add_candidate(last, to);
-        let history = backup_history(backup);
+        let history = history_id_of(backup);
         if last == to && !found.contains_key(&history) {
             found.insert(history, RestoreSelection::with_log_files(backup.clone(), files, to));
         }
@@ -242,7 +242,7 @@ async fn revision_at_time(
     nearest: &mut NearestRevisions,
 ) -> Result<Option<(HistoryId, i64, Timestamp)>, FetchError> {
     let started = |history: &HistoryId| {
-        let own = backups.iter().filter(|it| backup_history(it) == Some(*history));
+        let own = backups.iter().filter(|it| history_id_of(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
     };
     let histories =
@@ -270,7 +270,7 @@ async fn revision_at_time(
         end = Some(span.last);
     }
     let Some((logged, revision)) = found else { return Ok(None) };
-    if time.duration_since(logged) > MAX_TIMESTAMP_GAP {
+    if time.duration_since(logged) > MAX_LOG_TIMESTAMP_GAP {
         (nearest.before, nearest.after) = (Some(revision), Some(revision + 1));
         return Ok(None);
     }

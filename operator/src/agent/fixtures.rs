@@ -17,7 +17,7 @@ pub(super) fn cluster_dir() -> Path {
     Path::from("shop/demo/u")
 }
 
-pub(super) fn at_hour(hour: u32) -> Timestamp {
+pub(super) fn time_at_hour(hour: u32) -> Timestamp {
     format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
 }
 

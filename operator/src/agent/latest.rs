@@ -14,7 +14,7 @@ use super::{
     },
     fetch_error::{FetchError, LatestStateIncomplete},
     log::HistoryId,
-    selection::{RestoreSelection, backup_history, log_files_for, select_with_remaining_log},
+    selection::{RestoreSelection, history_id_of, log_files_for, select_with_remaining_log},
 };
 use crate::restorable::{DataCopies, RestorableRevisions, RevisionGap};
 
@@ -37,7 +37,7 @@ pub(super) async fn restorable_revision(
         list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
     backups.first()?;
-    backup_history(backup_of_newest_history(&backups))
+    history_id_of(backup_of_newest_history(&backups))
         .filter(|it| it.recoveries == job.recoveries)?;
     select_latest_state(backups, &files)
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
@@ -68,8 +68,8 @@ fn select_latest_state(
         return Err(LatestStateIncomplete { gap, backup: None });
     }
     // Without a recorded history, an older backup with a higher revision is from before a quorum recovery.
-    backups.retain(|it| match backup_history(&newest) {
-        Some(history) => backup_history(it) == Some(history),
+    backups.retain(|it| match history_id_of(&newest) {
+        Some(history) => history_id_of(it) == Some(history),
         None => it.manifest.revision <= newest.manifest.revision,
     });
     let (complete, missing): (Vec<_>, Vec<_>) =
@@ -104,9 +104,9 @@ fn select_latest_state(
 /// Returns the newest backup of the history with the most quorum recoveries. Comparing times is not enough: a backup
 /// records when it was requested, which may be before a quorum recovery even if the snapshot was taken after it.
 fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
-    let Some(HistoryId { cluster, .. }) = backup_history(&backups[0]) else { return &backups[0] };
+    let Some(HistoryId { cluster, .. }) = history_id_of(&backups[0]) else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
-        backup_history(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
+        history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
     };
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
@@ -115,7 +115,7 @@ fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
 /// that has no backup in the store.
 fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
-    let has_no_backup = |history| backups.iter().all(|it| backup_history(it) != Some(history));
+    let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));
     let orphans = files.log.iter().filter(|(history, _)| has_no_backup(**history));
     let spans = orphans.flat_map(|(_, files)| files).map(|(span, _)| span);
     spans.filter(|span| span.until > newest).map(|span| span.last).max()
@@ -125,7 +125,7 @@ fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Opti
 mod tests {
     use super::*;
     use crate::agent::{
-        fixtures::{HISTORY, at_hour, cluster_dir, manifest, memory_store, put},
+        fixtures::{HISTORY, time_at_hour, cluster_dir, manifest, memory_store, put},
         log::LogSpan,
         protocol::RestoredState,
     };
@@ -148,7 +148,7 @@ mod tests {
         for object in objects {
             match *object {
                 Backup(hour, revision) | Manifest(hour, revision) => {
-                    let manifest = manifest(&format!("b{hour}"), at_hour(hour), revision, history);
+                    let manifest = manifest(&format!("b{hour}"), time_at_hour(hour), revision, history);
                     let stem = format!("20261220T{hour:02}0000Z-{revision}-b");
                     put(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
                     if matches!(object, Backup(..)) {
@@ -156,7 +156,7 @@ mod tests {
                     }
                 }
                 Log(hour, first, last) => {
-                    let span = LogSpan { first, last, until: at_hour(hour) };
+                    let span = LogSpan { first, last, until: time_at_hour(hour) };
                     put(&store, &span.file_path(&cluster_dir(), history), "").await;
                 }
                 Recovery => history.recoveries += 1,
@@ -181,7 +181,7 @@ mod tests {
             (vec![Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)], 32, 4),
             (vec![Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)], 15, 3),
         ] {
-            let state = RestoredState { revision, time: Some(at_hour(hour)), skipped: Vec::new() };
+            let state = RestoredState { revision, time: Some(time_at_hour(hour)), skipped: Vec::new() };
             assert_eq!(latest_state(&objects).await, Ok(state));
         }
     }
@@ -190,7 +190,7 @@ mod tests {
     async fn a_backup_without_its_snapshot_is_skipped_if_the_log_replaces_it() {
         let reached =
             latest_state(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
-        let (time, skipped) = (Some(at_hour(4)), vec!["b3".into()]);
+        let (time, skipped) = (Some(time_at_hour(4)), vec!["b3".into()]);
         assert_eq!(reached, Ok(RestoredState { revision: 25, time, skipped }));
     }
 

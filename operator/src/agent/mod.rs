@@ -335,16 +335,16 @@ type AgentResult = Result<Option<SuccessMessage>, AgentError>;
 impl Agent {
     /// Runs the agent to completion. The log archiver has no result, and returns `None` when it is stopped.
     pub async fn run(&self, context: &AgentContext) -> Result<Option<AgentOutcome>, AgentError> {
-        Ok(self.run_subcommand(context).await?.map(|it| it.done))
+        Ok(self.run_boxed(context).await?.map(|it| it.done))
     }
 
     /// Erases the future's type, so that the agents are compiled here once, and not again in each calling crate.
     #[inline(never)]
-    fn run_subcommand<'a>(&'a self, context: &'a AgentContext) -> BoxFuture<'a, AgentResult> {
-        Box::pin(self.dispatch(context))
+    fn run_boxed<'a>(&'a self, context: &'a AgentContext) -> BoxFuture<'a, AgentResult> {
+        Box::pin(self.run_subcommand(context))
     }
 
-    async fn dispatch(&self, context: &AgentContext) -> AgentResult {
+    async fn run_subcommand(&self, context: &AgentContext) -> AgentResult {
         Ok(Some(match self {
             Self::Backup(job) => backup::run_backup(job, context).await?.into(),
             Self::Fetch(job) => fetch::run_fetch(job, context).await?,
@@ -358,7 +358,7 @@ impl Agent {
 
     /// Runs the agent to completion, and returns its exit code and termination message.
     pub async fn run_to_exit_status(&self, context: &AgentContext) -> (u8, String) {
-        match self.run_subcommand(context).await {
+        match self.run_boxed(context).await {
             Ok(Some(success)) => (0, serde_json::to_string(&success).unwrap_or_default()),
             Ok(None) => (0, String::new()),
             Err(failed) => {
@@ -374,7 +374,7 @@ impl Agent {
                 };
                 let text = store::with_configuration_hint(text);
                 match failed {
-                    AgentError::Backup(why) => (code, protocol::with_reason(&text, why.reason())),
+                    AgentError::Backup(why) => (code, protocol::append_reason(&text, why.reason())),
                     _ => (code, text),
                 }
             }

@@ -133,7 +133,7 @@ pub(crate) struct RestoredState {
 }
 
 /// Appends a machine-readable `reason` to the termination message of a failed backup.
-pub(super) fn with_reason(message: &str, reason: BackupWaitReason) -> String {
+pub(super) fn append_reason(message: &str, reason: BackupWaitReason) -> String {
     format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn the_reason_does_not_depend_on_the_text() {
         let text = "failed to store a\nreason=MemberUnavailable";
-        let message = with_reason(text, BackupWaitReason::UploadFailed);
+        let message = append_reason(text, BackupWaitReason::UploadFailed);
         assert_eq!(split_reason(&message), (text, Some(BackupWaitReason::UploadFailed)));
         assert_eq!(split_reason("Evicted: full"), ("Evicted: full", None));
         let unknown = split_reason("x\nreason=OfANewerBuild");

@@ -190,7 +190,7 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
 mod tests {
     use super::{super::log::LogSpan, *};
     use crate::agent::fixtures::{
-        HISTORY, at_hour, cluster_dir, manifest, memory_store, parse_job, put,
+        HISTORY, time_at_hour, cluster_dir, manifest, memory_store, parse_job, put,
     };
 
     #[test]
@@ -205,21 +205,21 @@ mod tests {
             version: None,
         };
         let files: Vec<_> = names.map(file).collect();
-        assert_eq!(orphaned_snapshots(&files, at_hour(1)), alone.map(Path::from));
+        assert_eq!(orphaned_snapshots(&files, time_at_hour(1)), alone.map(Path::from));
     }
 
     #[tokio::test]
     async fn backup_is_kept_for_the_log_only_after_a_gap() {
         let store = memory_store();
         for (hour, revision) in [(1, 10_i64), (2, 20), (3, 30), (4, 40), (5, 50)] {
-            let mut manifest = manifest(&revision.to_string(), at_hour(hour), revision, HISTORY);
+            let mut manifest = manifest(&revision.to_string(), time_at_hour(hour), revision, HISTORY);
             manifest["scheduled"] = true.into();
             let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
             put(&store, &file, manifest).await;
         }
         // The log has a gap between revisions 22 and 30.
         let log_file = |first, last| {
-            LogSpan { first, last, until: at_hour(5) }.file_path(&cluster_dir(), HISTORY)
+            LogSpan { first, last, until: time_at_hour(5) }.file_path(&cluster_dir(), HISTORY)
         };
         put(&store, &log_file(11, 22), "x").await;
         put(&store, &log_file(31, 50), "x").await;

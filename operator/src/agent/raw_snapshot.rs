@@ -47,7 +47,7 @@ pub(super) async fn fetch_raw_snapshot(
     let header = read_meta_pages(&store, &found).await?;
     let path = &found.location;
     let keys = Identities::load(&job.identities, &*context.folder).await?;
-    let verify = |checked| optional_checksum(checked, path);
+    let verify = |checked| allow_missing_checksum(checked, path);
     let checked =
         download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
     if checked.is_none() && header != read_meta_pages(&store, &found).await? {
@@ -178,7 +178,7 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
 }
 
 /// Returns the verified checksum, or `None` for a member's `db` file, which has none.
-fn optional_checksum(
+fn allow_missing_checksum(
     checked: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,
 ) -> Result<Option<VerifiedSnapshot>, FetchError> {

@@ -9,7 +9,7 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     catalog::{MAX_LISTED_BACKUPS, StoredBackup},
     fetch_error::FetchError,
-    log::{HistoryId, LogChain, LogFileEntry, RevisionFingerprint, build_chain},
+    log::{HistoryId, LogChain, LogFileEntry, RevisionFingerprint, build_log_chain},
     packing::{Identities, decrypt_stream, read_chunks},
     protocol::RestoredState,
     staging::MAX_CONCURRENT_DOWNLOADS,
@@ -76,7 +76,7 @@ impl From<StoredBackup> for RestoreSelection {
 
 pub(super) type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileEntry>>;
 
-pub(super) fn backup_history(backup: &StoredBackup) -> Option<HistoryId> {
+pub(super) fn history_id_of(backup: &StoredBackup) -> Option<HistoryId> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
@@ -84,7 +84,7 @@ pub(super) fn log_files_for<'a>(
     backup: &StoredBackup,
     log: &'a LogFilesByHistory,
 ) -> &'a [LogFileEntry] {
-    let files = backup_history(backup).and_then(|it| log.get(&it));
+    let files = history_id_of(backup).and_then(|it| log.get(&it));
     files.map_or(&[], Vec::as_slice)
 }
 
@@ -94,7 +94,7 @@ pub(super) fn select_with_remaining_log(
     log: &LogFilesByHistory,
 ) -> RestoreSelection {
     let revision = stored.manifest.revision;
-    let LogChain { files, last } = build_chain(log_files_for(&stored, log), revision, i64::MAX);
+    let LogChain { files, last } = build_log_chain(log_files_for(&stored, log), revision, i64::MAX);
     RestoreSelection {
         to: Some(last).filter(|last| *last > revision),
         ..RestoreSelection::with_log_files(stored, files, last)

@@ -67,7 +67,7 @@ impl<'de> Deserialize<'de> for EtcdBackupSpec {
             store: input.take_field("store"),
             refused: Vec::new(),
         };
-        spec.refused = input.errors_or_validate(|| spec.validation_errors());
+        spec.refused = input.collect_errors(|| spec.validation_errors());
         Ok(spec)
     }
 }

@@ -181,7 +181,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             refused: Vec::new(),
             encryption_unclear: false,
         };
-        spec.refused = input.errors_or_validate(|| spec.validation_errors());
+        spec.refused = input.collect_errors(|| spec.validation_errors());
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
             spec.pod_template = spec.pod_template.normalized();

@@ -17,7 +17,7 @@ use super::SpecError;
 use crate::k8s::quantity;
 
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
-const VERBATIM_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
+const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
 /// The fields that receive a scalar written in place of an object. For example, `storage: 8Gi` sets `storage.size`.
 const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
@@ -26,7 +26,7 @@ const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
 /// The schema `format` of a restore target. Like a quantity it is an integer or a string, but its syntax differs.
-pub(super) const TARGET_SCHEMA_FORMAT: &str = "restore-target";
+pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 
 /// The normalized fields of a spec, and the errors found while parsing it.
 pub(super) struct ParsedSpec {
@@ -81,7 +81,7 @@ impl ParsedSpec {
     }
 
     /// Returns the parse errors or, if there are none, those that `validate` finds in the parsed spec.
-    pub(super) fn errors_or_validate(
+    pub(super) fn collect_errors(
         self,
         validate: impl FnOnce() -> Vec<SpecError>,
     ) -> Vec<SpecError> {
@@ -110,7 +110,7 @@ impl SpecParser<'_> {
             Some("array") => self.parse_array(value, schema, path),
             Some("integer") => self.parse_integer(&value, schema, path),
             Some("boolean") => self.parse_bool(&value, path),
-            _ if schema["format"] == TARGET_SCHEMA_FORMAT => {
+            _ if schema["format"] == RESTORE_TARGET_FORMAT => {
                 self.parse_string(as_integer(&value).map_or(value, Value::from), schema, path)
             }
             _ if schema["x-kubernetes-int-or-string"] == true
@@ -145,7 +145,7 @@ impl SpecParser<'_> {
         };
         let before = self.0.len();
         let mut read = Map::new();
-        for (name, value) in drop_shadowing_defaults(written, schema) {
+        for (name, value) in drop_duplicate_defaults(written, schema) {
             let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
@@ -248,7 +248,7 @@ impl SpecParser<'_> {
 
     fn parse_string(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         let choices = schema["enum"].as_array();
-        let is_verbatim = VERBATIM_FIELDS.iter().any(|it| path.ends_with(&format!(".{it}")));
+        let is_verbatim = UNTRIMMED_FIELDS.iter().any(|it| path.ends_with(&format!(".{it}")));
         let text = match value {
             // YAML parses `off` and `no` as `false`.
             Value::Bool(false) if choices.is_some() => "Disabled".to_owned(),
@@ -281,7 +281,7 @@ impl SpecParser<'_> {
 
 /// Removes each field that has its default value and also appears with other capitalization (`size` next to `Size`).
 /// The CRDs of earlier releases fill in such defaults, which must not override the value that the user wrote.
-fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
+fn drop_duplicate_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {
         written.get(*name) == known[*name].get("default")

@@ -8,7 +8,7 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
 
-use super::input::{QUANTITY_FORMAT, TARGET_SCHEMA_FORMAT};
+use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
 
 /// Schema keywords that make the API server reject values.
 const VALIDATION_KEYWORDS: [&str; 13] = [
@@ -31,7 +31,7 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 const SHORTHAND_FIELDS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// Fields that keep their CRD defaults, because `kubectl get` and `kubectl scale` read them.
-const DEFAULTED_FIELDS: [&str; 2] = ["size", "version"];
+const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
 
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
@@ -72,7 +72,7 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
         if !retained.contains(&"type") {
             spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
-            let fields = fields.filter(|(name, _)| !DEFAULTED_FIELDS.contains(&name.as_str()));
+            let fields = fields.filter(|(name, _)| !FIELDS_WITH_CRD_DEFAULTS.contains(&name.as_str()));
             fields.for_each(|(_, field)| strip_defaults(field));
         }
         if scales {
@@ -175,7 +175,7 @@ fn normalize_formats(schema: &mut Value) {
         Value::Object(fields) => {
             match fields.get("format").and_then(Value::as_str) {
                 Some("uint32" | "uint64") => drop(fields.insert("format".into(), json!("int64"))),
-                Some(QUANTITY_FORMAT | TARGET_SCHEMA_FORMAT) => drop(fields.remove("format")),
+                Some(QUANTITY_FORMAT | RESTORE_TARGET_FORMAT) => drop(fields.remove("format")),
                 _ => {}
             }
             fields.values_mut().for_each(normalize_formats);

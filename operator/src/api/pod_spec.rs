@@ -22,7 +22,7 @@ const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA
 const DATA_VOLUME_ALIAS: &str = "data";
 
 /// Pod spec fields that also exist directly under `spec.podTemplate`, where they predate `spec.podTemplate.spec`.
-const TOP_LEVEL_FIELDS: [&str; 7] = [
+const POD_TEMPLATE_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
     "nodeSelector",
@@ -48,15 +48,15 @@ const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
     ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
 impl PodTemplate {
-    /// Returns a copy with the [`TOP_LEVEL_FIELDS`] moved from `spec` to the template's own fields.
+    /// Returns a copy with the [`POD_TEMPLATE_FIELDS`] moved from `spec` to the template's own fields.
     #[must_use]
     pub(crate) fn normalized(&self) -> Self {
-        if !TOP_LEVEL_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
+        if !POD_TEMPLATE_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
             return self.clone();
         }
         let mut all = json!(self);
         let mut spec = self.spec.clone();
-        for field in TOP_LEVEL_FIELDS {
+        for field in POD_TEMPLATE_FIELDS {
             if let Some(value) = spec.remove(field) {
                 all[field] = value;
             }

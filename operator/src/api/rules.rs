@@ -108,7 +108,7 @@ impl BackupOptions {
         let mut errors = self.store.validation_errors("spec.backup.store");
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        errors.extend(inline_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
+        errors.extend(pasted_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
         let age = self.max_age.as_ref();
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = age.filter(|it| !is_age(it)) {
@@ -138,7 +138,7 @@ impl BackupOptions {
 }
 
 /// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
-fn inline_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
+fn pasted_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
     secret.filter(|it| has_secret_key(&it.name)).map(|_| {
         format!(
             "{path}.identitySecretRef contains a secret key, which may have been exposed: store \
@@ -164,7 +164,7 @@ impl Bootstrap {
 impl Restore {
     fn validation_errors(&self) -> ValidationErrors {
         let path = "spec.bootstrap.restore";
-        let mut errors = Vec::from_iter(inline_key_error(self.identity_secret_ref.as_ref(), path));
+        let mut errors = Vec::from_iter(pasted_key_error(self.identity_secret_ref.as_ref(), path));
         let fields = [
             self.backup_ref.is_some(),
             self.cluster.is_some(),

@@ -6,7 +6,7 @@
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::input::{QUANTITY_FORMAT, TARGET_SCHEMA_FORMAT};
+use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
 
 /// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
@@ -38,7 +38,7 @@ pub(super) fn integer_or_string(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
         "x-kubernetes-int-or-string": true,
-        "format": TARGET_SCHEMA_FORMAT,
+        "format": RESTORE_TARGET_FORMAT,
     })
 }
 

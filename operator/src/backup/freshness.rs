@@ -15,7 +15,7 @@ use crate::{
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The status, reason and message of the `BackedUp` condition.
-type Verdict = (bool, &'static str, String);
+type BackedUpCondition = (bool, &'static str, String);
 
 /// Returns the time at which the latest backup becomes too old, or `None` if it never does.
 fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
@@ -67,7 +67,7 @@ pub fn backed_up_condition(
 }
 
 /// Appends the last drill's warning, if any, to the condition's message.
-fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): Verdict) -> Verdict {
+fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): BackedUpCondition) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
         message = format!("{message}; warning from the last restore drill: {warning}");
@@ -76,7 +76,7 @@ fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): Verdi
 }
 
 /// Returns a false `BackedUp` condition if the last drill failed to restore its backup.
-fn drill_failed_condition(backups: &BackupsView) -> Option<Verdict> {
+fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
     let drill = &backups.drill;
     backups.options.drill.as_ref()?;
     let backup = drill.backup.as_ref().filter(|_| drill.passed == Some(false))?;
@@ -85,7 +85,7 @@ fn drill_failed_condition(backups: &BackupsView) -> Option<Verdict> {
     Some((false, "DrillFailed", message))
 }
 
-fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<Verdict> {
+fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUpCondition> {
     let latest = backups.latest.clone().unwrap_or_default();
     let last = latest.time.or(backups.since)?;
     let until = fresh_until(backups, last)?;

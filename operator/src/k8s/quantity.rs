@@ -6,7 +6,7 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 /// The multiplier of each quantity suffix, in thousandths.
-const SUFFIXES: [(&str, i128); 14] = [
+const SUFFIX_MULTIPLIERS: [(&str, i128); 14] = [
     ("Ki", 1000 << 10),
     ("Mi", 1000 << 20),
     ("Gi", 1000 << 30),
@@ -31,7 +31,7 @@ const MAX_EXPONENT: u32 = 18;
 pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
     let text = quantity.0.as_str();
     let (number, scale) =
-        SUFFIXES.iter().find_map(|(suffix, scale)| Some((text.strip_suffix(suffix)?, *scale)))?;
+        SUFFIX_MULTIPLIERS.iter().find_map(|(suffix, scale)| Some((text.strip_suffix(suffix)?, *scale)))?;
     let (number, exponent) = match number.split_once(['e', 'E']) {
         Some((number, exponent)) if number.len() + exponent.len() + 1 == text.len() => {
             (number, exponent.parse::<i32>().ok()?)

@@ -19,7 +19,7 @@ use rustls::{
 use super::{
     CertKeyPair, TlsError,
     certificate::{
-        ca_name_suffix, cluster_of_ca, expiry_time, has_ed25519_key, is_chain_signed_by,
+        ca_name_suffix, cluster_name_from_ca, expiry_time, has_ed25519_key, is_chain_signed_by,
         parse_chain, valid_from,
     },
 };
@@ -29,10 +29,10 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 const INITIAL_CA_LIFETIME: SignedDuration = DAY.saturating_mul(3650);
 const NEXT_CA_LIFETIME: SignedDuration = DAY.saturating_mul(7300);
 /// A CA is replaced once it has less than this time left.
-const CA_RENEWAL_PERIOD: SignedDuration = DAY.saturating_mul(730);
+const CA_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(730);
 const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 /// A leaf certificate is renewed this long before it expires. A third of its lifetime leaves clients time to reload it.
-pub(super) const LEAF_RENEWAL_PERIOD: SignedDuration = DAY.saturating_mul(120);
+pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 /// The time after which all clients are assumed to trust a new CA. By then, every certificate loaded with an older CA
@@ -114,7 +114,7 @@ impl RotatingCa {
     pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
         let lasts = |pair: &CertKeyPair| {
             let left = expiry_time(&pair.certificate)?.duration_since(now);
-            Ok::<_, TlsError>(left >= CA_RENEWAL_PERIOD)
+            Ok::<_, TlsError>(left >= CA_RENEW_BEFORE)
         };
         let after = |current: &CertKeyPair| {
             let next = generate_ca(cluster, now, NEXT_CA_LIFETIME)?;
@@ -176,9 +176,9 @@ impl RotatingCa {
     /// Whether `authority` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
     pub(super) fn is_own_ca(&self, authority: &str) -> bool {
         let both = [&self.current, &self.next].map(|it| it.certificate.as_str());
-        let cluster = || cluster_of_ca(authority);
+        let cluster = || cluster_name_from_ca(authority);
         both.contains(&authority)
-            || cluster().is_some() && both.iter().any(|it| cluster_of_ca(it) == cluster())
+            || cluster().is_some() && both.iter().any(|it| cluster_name_from_ca(it) == cluster())
     }
 
     /// Returns the CA that signed `certificate`, if it is one of these.
@@ -199,7 +199,7 @@ impl CertKeyPair {
     /// soon.
     pub(super) fn is_up_to_date(&self, authority: &Self, now: Timestamp) -> Result<bool, TlsError> {
         let left = expiry_time(&self.certificate)?.duration_since(now);
-        Ok(left >= LEAF_RENEWAL_PERIOD
+        Ok(left >= LEAF_RENEW_BEFORE
             && self.is_signed_by(&authority.certificate)
             && !has_ed25519_key(&self.certificate))
     }
@@ -207,7 +207,7 @@ impl CertKeyPair {
     /// Whether this is an operator-generated CA with an Ed25519 key, which gRPC and Java clients do not support.
     /// User-provided CAs do not count.
     fn is_legacy_ed25519_ca(&self) -> bool {
-        has_ed25519_key(&self.certificate) && cluster_of_ca(&self.certificate).is_some()
+        has_ed25519_key(&self.certificate) && cluster_name_from_ca(&self.certificate).is_some()
     }
 
     pub fn issue_server_certificate(

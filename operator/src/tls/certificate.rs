@@ -186,7 +186,7 @@ pub(super) fn ca_name_suffix(key: &[u8]) -> String {
 }
 
 /// Returns the cluster for which the operator generated this CA, or `None` for any other CA.
-pub(super) fn cluster_of_ca(authority: &str) -> Option<String> {
+pub(super) fn cluster_name_from_ca(authority: &str) -> Option<String> {
     let made = inspect_leaf(authority, |it| {
         let mark = ca_name_suffix(&it.public_key().subject_public_key.data);
         let name = it.subject().iter_common_name().next()?.as_str().ok()?;

@@ -15,16 +15,16 @@ use super::{
 };
 
 const MAX_SECRET_REFRESH_DELAY: SignedDuration = SignedDuration::from_mins(2);
-const MEMBERS: usize = 3;
+const MEMBER_COUNT: usize = 3;
 
 #[derive(Clone, Debug)]
-enum Event {
+enum RotationEvent {
     Reconcile,
     /// The clock advances by this many seconds.
     Seconds(i64),
     /// A member restarts and loads the current CA bundles.
     Restart(usize),
-    /// The kubelet refreshes the Secret files of this member, or of the client if the index is `MEMBERS`.
+    /// The kubelet refreshes the Secret files of this member, or of the client if the index is `MEMBER_COUNT`.
     RefreshFiles(usize),
     /// The user deletes the CA Secret.
     ReplaceCa,
@@ -32,14 +32,14 @@ enum Event {
     Days(i64),
 }
 
-fn events() -> impl Strategy<Value = Vec<Event>> {
+fn events() -> impl Strategy<Value = Vec<RotationEvent>> {
     let event = prop_oneof![
-        6 => Just(Event::Reconcile),
-        4 => (1..400_i64).prop_map(Event::Seconds),
-        6 => (0..MEMBERS).prop_map(Event::Restart),
-        3 => (0..=MEMBERS).prop_map(Event::RefreshFiles),
-        1 => Just(Event::ReplaceCa),
-        1 => (1..100_i64).prop_map(Event::Days),
+        6 => Just(RotationEvent::Reconcile),
+        4 => (1..400_i64).prop_map(RotationEvent::Seconds),
+        6 => (0..MEMBER_COUNT).prop_map(RotationEvent::Restart),
+        3 => (0..=MEMBER_COUNT).prop_map(RotationEvent::RefreshFiles),
+        1 => Just(RotationEvent::ReplaceCa),
+        1 => (1..100_i64).prop_map(RotationEvent::Days),
     ];
     vec(event, 1..60)
 }
@@ -50,9 +50,9 @@ struct RotationModel {
     /// Each generation of certificates, with the time at which it came into use.
     history: Vec<(Timestamp, ActiveCertificates)>,
     /// For each member, the index into `history` of its mounted Secret files. The last element is for the client.
-    files: [usize; MEMBERS + 1],
+    files: [usize; MEMBER_COUNT + 1],
     /// Index into `history` of the CA bundles that each member started with.
-    lists: [usize; MEMBERS],
+    lists: [usize; MEMBER_COUNT],
     signed: BTreeMap<(String, String), bool>,
 }
 
@@ -70,8 +70,8 @@ impl RotationModel {
             now,
             signers,
             history: vec![(now, first)],
-            files: [0; MEMBERS + 1],
-            lists: [0; MEMBERS],
+            files: [0; MEMBER_COUNT + 1],
+            lists: [0; MEMBER_COUNT],
             signed: BTreeMap::new(),
         }
     }
@@ -104,26 +104,26 @@ impl RotationModel {
         }
     }
 
-    fn settle_and_wait_days(&mut self, days: i64) {
+    fn finish_rotation_and_wait(&mut self, days: i64) {
         for _ in 0..6 {
             self.reconcile();
-            self.lists = [self.latest_generation(); MEMBERS];
+            self.lists = [self.latest_generation(); MEMBER_COUNT];
             self.advance_time(SignedDuration::from_mins(5));
             self.assert_mutual_trust();
         }
         self.advance_time(SignedDuration::from_hours(24 * days));
     }
 
-    fn apply_event(&mut self, event: &Event) {
+    fn apply_event(&mut self, event: &RotationEvent) {
         match event {
-            Event::Reconcile => self.reconcile(),
-            Event::Seconds(seconds) => self.advance_time(SignedDuration::from_secs(*seconds)),
-            Event::Restart(member) => self.lists[*member] = self.latest_generation(),
-            Event::RefreshFiles(who) => self.files[*who] = self.latest_generation(),
-            Event::ReplaceCa => {
+            RotationEvent::Reconcile => self.reconcile(),
+            RotationEvent::Seconds(seconds) => self.advance_time(SignedDuration::from_secs(*seconds)),
+            RotationEvent::Restart(member) => self.lists[*member] = self.latest_generation(),
+            RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_generation(),
+            RotationEvent::ReplaceCa => {
                 self.signers = ClusterCas::new("demo", self.now).expect("authorities");
             }
-            Event::Days(days) => self.settle_and_wait_days(*days),
+            RotationEvent::Days(days) => self.finish_rotation_and_wait(*days),
         }
     }
 

@@ -92,7 +92,7 @@ pub(super) async fn run_archiver(
         };
         archiver.needs_fragments |= lost.is_too_large();
         archiver.flush_pending_writes().await?;
-        archiver.report_restorable();
+        archiver.record_connection_failure();
         // The linearizable read happens only once per interval.
         if archiver.confirmed.elapsed() > MAX_FAILURE_DURATION + Duration::from_secs(job.interval) {
             return Err(match archiver.writer {
@@ -194,7 +194,7 @@ impl LogArchiver<'_> {
 
     /// Counts a failed connection. At [`OUTAGE_FAILURE_THRESHOLD`], publishes the highest revision that the store can
     /// restore. The operator compares that revision with those of the surviving members when it advises on recovery.
-    fn report_restorable(&mut self) {
+    fn record_connection_failure(&mut self) {
         self.failures += 1;
         if self.failures == OUTAGE_FAILURE_THRESHOLD {
             let (store, job, health) =

@@ -75,7 +75,7 @@ pub(super) async fn find_resume_position(
     let Some((span, _)) = spans.last() else { return Ok(backup) };
     let (last, until) = (span.last, span.until);
     let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
-    let from = last_gap_end(spans.iter().map(|(span, _)| *span).collect());
+    let from = last_missing_revision(spans.iter().map(|(span, _)| *span).collect());
     let origin = match backup.as_ref().is_some_and(|it| it.last >= from) {
         true => PositionOrigin::Log,
         false => PositionOrigin::Detached { from, is_requested: span.first > last },
@@ -100,7 +100,7 @@ pub(super) async fn find_resume_position(
 }
 
 /// Returns the last revision that is missing from `spans` before a later span, or 0 if the log has no gap.
-fn last_gap_end(mut spans: Vec<LogSpan>) -> i64 {
+fn last_missing_revision(mut spans: Vec<LogSpan>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);
     for span in spans {

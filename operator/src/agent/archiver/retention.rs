@@ -66,7 +66,7 @@ async fn expired_log_files(
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
     let present: BTreeSet<&Path> = files.iter().collect();
-    let mut histories: BTreeMap<HistoryId, HistoryCoverage> = BTreeMap::new();
+    let mut histories: BTreeMap<HistoryId, BackupCoverage> = BTreeMap::new();
     for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)) {
         // Only a backup whose snapshot exists can be the base of the log.
         let stored = read_manifest_if_valid(store, file).await?;
@@ -84,7 +84,7 @@ async fn expired_log_files(
         LogSpan::parse_path(file).is_some_and(|(history, span)| {
             let coverage = histories.get(&history);
             // The current history has not ended, however long the archiver was down.
-            let is_over = |it: &HistoryCoverage| history != current && it.until < oldest;
+            let is_over = |it: &BackupCoverage| history != current && it.until < oldest;
             coverage.is_some_and(|it| is_over(it) || span.last <= it.base_revision(oldest))
         })
     };
@@ -93,14 +93,14 @@ async fn expired_log_files(
 
 /// The full backups and the end of the log of one cluster history.
 #[derive(Default)]
-struct HistoryCoverage {
+struct BackupCoverage {
     /// Time and revision of each full backup.
     backups: Vec<(Timestamp, i64)>,
     /// The time up to which the log has every write.
     until: Timestamp,
 }
 
-impl HistoryCoverage {
+impl BackupCoverage {
     /// Returns the revision of the full backup that is needed to restore to `oldest`, the start of the recovery window.
     fn base_revision(&self, oldest: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= oldest).max();

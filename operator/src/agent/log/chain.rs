@@ -17,7 +17,7 @@ pub(in super::super) struct LogChain {
 
 /// Selects the files that cover the revisions after `after`, up to `to` or the first gap. `files` must be sorted by
 /// first revision.
-pub(in super::super) fn build_chain(files: &[LogFileEntry], after: i64, to: i64) -> LogChain {
+pub(in super::super) fn build_log_chain(files: &[LogFileEntry], after: i64, to: i64) -> LogChain {
     let (mut found, mut last): (Vec<LogFileEntry>, i64) = (Vec::new(), after);
     let mut best: Option<&LogFileEntry> = None;
     for file in files {
@@ -56,7 +56,7 @@ mod tests {
         let until = Timestamp::UNIX_EPOCH;
         let file = |&(first, last): &(i64, i64)| (LogSpan { first, last, until }, Path::from("x"));
         let files: Vec<LogFileEntry> = files.iter().map(file).collect();
-        let LogChain { files, last } = build_chain(&files, after, to);
+        let LogChain { files, last } = build_log_chain(&files, after, to);
         (files.iter().map(|(it, _)| (it.first, it.last)).collect(), last)
     }
 

@@ -22,7 +22,7 @@ use jiff::{
 };
 use object_store::path::Path;
 
-pub(super) use chain::{LogChain, LogFileEntry, build_chain};
+pub(super) use chain::{LogChain, LogFileEntry, build_log_chain};
 pub(super) use fingerprint::RevisionFingerprint;
 pub(super) use line::LogEntry;
 pub(super) use read::{LogReadError, read_entries};

@@ -11,7 +11,7 @@ use super::{LogEntry, LogSpan};
 use crate::{agent::packing::zstd_encoder, database::WriteEvent};
 
 /// The compressed size at which a file is uploaded early, to bound memory use. One revision may overshoot it.
-const MAX_FILE_BYTES: usize = 16 << 20;
+const MAX_LOG_FILE_BYTES: usize = 16 << 20;
 /// The interval between timestamps while revisions keep arriving.
 const TIMESTAMP_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 
@@ -46,9 +46,9 @@ impl LogFileBuilder {
         self.last < self.first
     }
 
-    /// Whether the file has reached `MAX_FILE_BYTES` and must be uploaded.
+    /// Whether the file has reached `MAX_LOG_FILE_BYTES` and must be uploaded.
     pub(in super::super) fn is_full(&self) -> bool {
-        self.packed.get_ref().len() >= MAX_FILE_BYTES
+        self.packed.get_ref().len() >= MAX_LOG_FILE_BYTES
     }
 
     /// Records the granted TTL of a lease that a following write uses.

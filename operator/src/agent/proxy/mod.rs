@@ -144,7 +144,7 @@ impl ProxyConnector {
     async fn connect(self, destination: Uri) -> Result<StoreConnection, BoxError> {
         let Some(via) = self.proxies.0.intercept(&destination) else {
             let stream = self.tcp.oneshot(destination).await?;
-            return Ok(StoreConnection::end_to_end(stream.into()));
+            return Ok(StoreConnection::direct_or_tunneled(stream.into()));
         };
         let proxy = via.uri().clone();
         let connected = self.connect_via_proxy(&via, destination).await;
@@ -163,7 +163,7 @@ impl ProxyConnector {
                 socks = socks.with_auth(user.to_owned(), password.to_owned());
             }
             let stream = socks.oneshot(destination).await?;
-            return Ok(StoreConnection::end_to_end(stream.into()));
+            return Ok(StoreConnection::direct_or_tunneled(stream.into()));
         }
         if destination.scheme() == Some(&Scheme::HTTP) {
             let stream = self.tls.oneshot(proxy).await?;
@@ -173,7 +173,7 @@ impl ProxyConnector {
         if let Some(authorization) = via.basic_auth() {
             tunnel = tunnel.with_auth(authorization.clone());
         }
-        Ok(StoreConnection::end_to_end(tunnel.oneshot(destination).await?))
+        Ok(StoreConnection::direct_or_tunneled(tunnel.oneshot(destination).await?))
     }
 }
 
@@ -199,7 +199,7 @@ pub(super) struct StoreConnection {
 }
 
 impl StoreConnection {
-    fn end_to_end(stream: MaybeTlsStream) -> Self {
+    fn direct_or_tunneled(stream: MaybeTlsStream) -> Self {
         Self { stream, is_forwarded: false }
     }
 

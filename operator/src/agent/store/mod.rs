@@ -91,12 +91,12 @@ pub(super) async fn open_with_retry_timeout(
 ) -> Result<Arc<dyn ObjectStore>, StoreError> {
     let retry = retry_config(timeout);
     let (opened, bucket) = if let Some(s3) = &store.s3 {
-        (s3_store(s3, context, retry).await?, format!("bucket {}", s3.bucket))
+        (open_s3_store(s3, context, retry).await?, format!("bucket {}", s3.bucket))
     } else if let Some(gcs) = &store.gcs {
-        (gcs_store(gcs, context, retry).await?, format!("bucket {}", gcs.bucket))
+        (open_gcs_store(gcs, context, retry).await?, format!("bucket {}", gcs.bucket))
     } else if let Some(azure) = &store.azure {
         let container = format!("container {}", azure.container);
-        (azure_store(azure, context, retry).await?, container)
+        (open_azure_store(azure, context, retry).await?, container)
     } else if store.volume.is_some() {
         return (context.folder)(STORE_MOUNT).map_err(StoreError::Unusable);
     } else {
@@ -189,7 +189,7 @@ async fn check_credentials<C>(
     credentials.get_credential().await.map(drop).map_err(StoreError::NotIdentified)
 }
 
-async fn s3_store(store: &S3Store, context: &AgentContext, retry: RetryConfig) -> OpenResult {
+async fn open_s3_store(store: &S3Store, context: &AgentContext, retry: RetryConfig) -> OpenResult {
     let region = trimmed_non_empty(store.region.as_deref()).unwrap_or("us-east-1");
     let endpoint = trimmed_non_empty(store.endpoint.as_deref()).map(normalize_endpoint);
     let bucket = store.bucket.trim();
@@ -259,7 +259,7 @@ fn with_server_side_encryption(
     })
 }
 
-async fn gcs_store(store: &GcsStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
+async fn open_gcs_store(store: &GcsStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(store.bucket.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))
@@ -286,7 +286,7 @@ async fn gcs_store(store: &GcsStore, context: &AgentContext, retry: RetryConfig)
     Ok(Arc::new(built.build().map_err(StoreError::Unusable)?))
 }
 
-async fn azure_store(store: &AzureStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
+async fn open_azure_store(store: &AzureStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
     let mut builder = MicrosoftAzureBuilder::new()
         .with_container_name(store.container.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))

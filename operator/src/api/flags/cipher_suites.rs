@@ -18,7 +18,7 @@ const ECDSA_SUITES: [&str; 4] = [
 ];
 
 /// The remaining cipher suites that etcd accepts (`GetCipherSuite` in its `tlsutil`, which reads Go's `crypto/tls`).
-const OTHER_SUITES: [&str; 23] = [
+const OTHER_KNOWN_SUITES: [&str; 23] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
     "TLS_CHACHA20_POLY1305_SHA256",
@@ -47,7 +47,7 @@ const OTHER_SUITES: [&str; 23] = [
 /// Returns the first cipher suite in `list` that etcd does not know. etcd exits on it, with or without TLS.
 pub(super) fn find_unknown_suite(list: &str) -> Option<&str> {
     comma_separated_items(list)
-        .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_SUITES.contains(name))
+        .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_KNOWN_SUITES.contains(name))
 }
 
 fn has_any_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {

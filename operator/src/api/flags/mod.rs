@@ -41,8 +41,8 @@ use FlagType::{
 };
 
 /// The types of the flags that etcd declares as Go's `int` and `uint32`.
-const INT: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
-const UINT32: FlagType = NumberUpTo(u32::MAX as u64);
+const GO_INT: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
+const GO_UINT32: FlagType = NumberUpTo(u32::MAX as u64);
 
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
@@ -52,31 +52,31 @@ const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corru
 
 /// A flag's name in etcd 3.5.
 #[derive(Clone, Copy)]
-enum LegacyName {
+enum NameInEtcd35 {
     Same,
     /// The current name with the prefix `experimental-`.
     Experimental,
     Renamed(&'static str),
 }
-use LegacyName::{Experimental, Renamed, Same};
+use NameInEtcd35::{Experimental, Renamed, Same};
 
-const SUPPORTED_FLAGS: [(&str, FlagType, LegacyName); 41] = [
+const SUPPORTED_FLAGS: [(&str, FlagType, NameInEtcd35); 41] = [
     ("auth-token", TokenProvider, Same),
     ("auth-token-ttl", Number, Same),
     ("backend-batch-interval", Duration, Same),
-    ("backend-batch-limit", INT, Same),
+    ("backend-batch-limit", GO_INT, Same),
     ("backend-bbolt-freelist-type", Text, Same),
     ("bcrypt-cost", Number, Same),
     ("bootstrap-defrag-threshold-megabytes", Number, Experimental),
     ("cipher-suites", CipherSuites, Same),
     ("compact-hash-check-time", DurationAbove0, Experimental),
-    ("compaction-batch-limit", INT, Experimental),
+    ("compaction-batch-limit", GO_INT, Experimental),
     ("compaction-sleep-interval", Duration, Experimental),
     ("corrupt-check-time", Duration, Experimental),
     ("cors", Origins, Same),
     ("distributed-tracing-address", Text, Experimental),
     ("distributed-tracing-instance-id", Text, Experimental),
-    ("distributed-tracing-sampling-rate", INT, Experimental),
+    ("distributed-tracing-sampling-rate", GO_INT, Experimental),
     ("distributed-tracing-service-name", Text, Experimental),
     ("downgrade-check-time", Duration, Experimental),
     ("enable-distributed-tracing", Switch, Experimental),
@@ -89,7 +89,7 @@ const SUPPORTED_FLAGS: [(&str, FlagType, LegacyName); 41] = [
     ("grpc-keepalive-timeout", Duration, Same),
     ("host-whitelist", Text, Same),
     ("initial-election-tick-advance", Switch, Same),
-    ("max-concurrent-streams", UINT32, Same),
+    ("max-concurrent-streams", GO_UINT32, Same),
     ("max-snapshots", NumberAbove0, Same),
     ("max-wals", NumberAbove0, Same),
     ("metrics", Text, Same),
@@ -131,7 +131,7 @@ fn normalize_flag_name(name: &str) -> &str {
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
-fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, LegacyName)> {
+fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, NameInEtcd35)> {
     let name = normalize_flag_name(name);
     SUPPORTED_FLAGS.iter().find(|(known, _, legacy)| {
         *known == name || matches!(legacy, Renamed(old) if normalize_flag_name(old) == name)
@@ -255,8 +255,8 @@ fn parse_flag_value(form: FlagType, value: &str) -> Option<Value> {
     };
     match form {
         Text => (!value.is_empty()).then(|| json!(value)),
-        Origins => syntax::is_origin_list(value).then(|| json!(value)),
-        TokenProvider => syntax::is_token_provider(value).then(|| json!(value)),
+        Origins => syntax::is_valid_cors_flag(value).then(|| json!(value)),
+        TokenProvider => syntax::is_valid_auth_token_flag(value).then(|| json!(value)),
         Tls => ["TLS1.2", "TLS1.3"].contains(&value).then(|| json!(value)),
         CipherSuites => Some(json!(comma_separated_items(value).collect::<Vec<_>>())),
         NumberUpTo(max) => value.parse::<u64>().ok().filter(|it| *it <= max).map(|it| json!(it)),

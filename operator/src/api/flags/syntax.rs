@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-const SIGN_METHODS: [&str; 13] = [
+const JWT_SIGN_METHODS: [&str; 13] = [
     "ES256", "ES384", "ES512", "EdDSA", "HS256", "HS384", "HS512", "PS256", "PS384", "PS512",
     "RS256", "RS384", "RS512",
 ];
 
 /// Whether `value` is `*` alone, or a list of URLs that `NewURLs` in etcd's `client/pkg/types` accepts.
-pub(super) fn is_origin_list(value: &str) -> bool {
+pub(super) fn is_valid_cors_flag(value: &str) -> bool {
     value == "*" || value.split(',').map(str::trim).all(is_origin)
 }
 
@@ -24,7 +24,7 @@ fn is_origin(url: &str) -> bool {
 }
 
 /// Whether `NewTokenProvider` in etcd's `server/auth` accepts `value`, assuming that the key files are valid.
-pub(super) fn is_token_provider(value: &str) -> bool {
+pub(super) fn is_valid_auth_token_flag(value: &str) -> bool {
     let mut parts = value.split(',');
     let kind = parts.next();
     let mut options = BTreeMap::new();
@@ -41,7 +41,7 @@ pub(super) fn is_token_provider(value: &str) -> bool {
         Some("jwt") => option("sign-method").is_some_and(|method| {
             // HMAC has no public key.
             let can_verify = !method.starts_with("HS") && option("pub-key").is_some();
-            SIGN_METHODS.contains(&method)
+            JWT_SIGN_METHODS.contains(&method)
                 && (can_verify || option("priv-key").is_some())
                 && option("ttl").is_none_or(is_go_duration)
         }),

@@ -98,7 +98,7 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
              a restore, the old data is in the EtcdBackup with the annotation \
              etcd.etcd.io/before-restore, if there is one"
         );
-        return fail_backup(seen, status.with_wait_reason(BackupWaitReason::NotStarted, why));
+        return failed_backup_step(seen, status.with_wait_reason(BackupWaitReason::NotStarted, why));
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     match pod.map(|pod| &pod.state) {
@@ -111,7 +111,7 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
                 && pod.is_some_and(|pod| is_past_start_timeout(pod, now)) =>
         {
             let message = format!("attempt {} never started: {why}", status.attempts);
-            fail_backup(seen, status.with_wait_reason(start_failure_reason(why), message))
+            failed_backup_step(seen, status.with_wait_reason(start_failure_reason(why), message))
         }
         Some(AgentState::Running { trouble: Some(why) }) => BackupStep::status_only(
             status.with_wait_reason(start_failure_reason(why), why.clone()),
@@ -174,13 +174,13 @@ pub fn blocked_backup_step(
     let is_scheduled = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
     let status = current_status(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
     if is_past_retry_timeout(seen, now) && (refused || is_scheduled) {
-        return fail_backup(seen, status);
+        return failed_backup_step(seen, status);
     }
     let delay = if refused { INITIAL_RETRY_DELAY } else { QUEUED_POLL_INTERVAL };
     BackupStep::status_only(status, Some(delay))
 }
 
-fn fail_backup(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
+fn failed_backup_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
     BackupStep::finish(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
@@ -253,7 +253,7 @@ fn handle_pod_failure(
     let reason = reason.unwrap_or_else(|| legacy_messages::backup_wait_reason(&message));
     let status = status.with_wait_reason(reason, message);
     if is_past_retry_timeout(seen, now) {
-        return fail_backup(seen, status);
+        return failed_backup_step(seen, status);
     }
     let doubled =
         INITIAL_RETRY_DELAY * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
@@ -276,7 +276,7 @@ fn start_next_attempt(
         Err((reason, missing)) => {
             let status = status.with_wait_reason(reason, missing);
             if is_past_retry_timeout(seen, now) {
-                return fail_backup(seen, status);
+                return failed_backup_step(seen, status);
             }
             // Delete the last failed pod: it has no more information, and its cluster may be gone.
             return BackupStep { again: Some(POLL_INTERVAL), ..BackupStep::finish(seen, status) };

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy, desired::ca_certificates};
 use crate::tls::{
     CertKeyPair, ClusterCas, RotatingCa, TlsError,
-    authority::{CertificateSubject, LEAF_RENEWAL_PERIOD},
+    authority::{CertificateSubject, LEAF_RENEW_BEFORE},
     certificate::{expiry_time, is_chain_signed_by, subject_alt_names},
 };
 
@@ -65,7 +65,7 @@ impl ActiveCertificates {
     ) -> Result<Self, TlsError> {
         let next = self.with_new_certificates(desired)?;
         // Members and clients keep presenting their old certificates for a while.
-        let is_settled = next == *self && self.has_propagated(desired) && desired.members_show;
+        let is_settled = next == *self && self.has_change_propagated(desired) && desired.members_show;
         let merge =
             |earlier: &[String], all: Vec<String>, presented: &[&CertKeyPair], is_kept: bool| {
                 let signs = |it: &String| {
@@ -100,7 +100,7 @@ impl ActiveCertificates {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
             let end = expiry_time(&pair.certificate)?;
-            if end.duration_since(now) < LEAF_RENEWAL_PERIOD {
+            if end.duration_since(now) < LEAF_RENEW_BEFORE {
                 first = first.min(end);
             }
         }
@@ -131,7 +131,7 @@ impl ActiveCertificates {
             }
             Ok(pair.clone())
         };
-        let is_due = self.can_replace_server(desired)? && !self.is_server_current(desired)?;
+        let is_due = self.can_replace_server_cert(desired)? && !self.is_server_cert_current(desired)?;
         let next = Self {
             server: if is_due { desired.server_certificate()? } else { self.server.clone() },
             operator: client(&self.operator, OPERATOR_COMMON_NAME)?,
@@ -150,11 +150,11 @@ impl ActiveCertificates {
     }
 
     /// Whether the last change has had time to reach all members and clients.
-    fn has_propagated(&self, desired: &DesiredCertificates<'_>) -> bool {
+    fn has_change_propagated(&self, desired: &DesiredCertificates<'_>) -> bool {
         desired.now.duration_since(self.changed) >= PROPAGATION_DELAY
     }
 
-    fn is_server_current(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
+    fn is_server_cert_current(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
         if let Some(own) = desired.own {
             return Ok(self.server == own.server);
         }
@@ -165,10 +165,10 @@ impl ActiveCertificates {
     }
 
     /// Whether clients already trust the CA of the next server certificate, or the current certificate has expired.
-    fn can_replace_server(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
+    fn can_replace_server_cert(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
         let signers = desired.server_cas();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));
         let has_expired = expiry_time(&self.server.certificate)? <= desired.now;
-        Ok(are_trusted && self.has_propagated(desired) || has_expired)
+        Ok(are_trusted && self.has_change_propagated(desired) || has_expired)
     }
 }
