@@ -39,7 +39,7 @@ impl ApiServer {
     }
 
     /// Returns when to handle a create request for `r` if its CRD was only just established, or `None` for no delay.
-    pub(super) fn create_delayed_until(
+    pub(super) fn create_delay_deadline(
         &self,
         arrived: Timestamp,
         r: &Resource,

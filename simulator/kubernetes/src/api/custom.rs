@@ -104,7 +104,7 @@ impl CustomVersion {
                 .with_status_subresource(subresources.get("status").is_some_and(Value::is_object)),
             columns: columns.filter_map(PrinterColumn::from_crd).collect(),
             scale: scale.map(ScalePaths::from_crd),
-            selectable: selectable.map(|field| dotted_path(&field["jsonPath"])).collect(),
+            selectable: selectable.map(|field| strip_leading_dot(&field["jsonPath"])).collect(),
             deprecation: (version["deprecated"] == true)
                 .then(|| deprecation_warning(definition, version)),
         })
@@ -150,7 +150,7 @@ impl PrinterColumn {
 
 impl ScalePaths {
     fn from_crd(scale: &Value) -> Self {
-        let path = |name: &str| dotted_path(&scale[name]);
+        let path = |name: &str| strip_leading_dot(&scale[name]);
         Self {
             spec: path("specReplicasPath"),
             status: path("statusReplicasPath"),
@@ -188,7 +188,7 @@ fn resource_from_crd(definition: &Value, version: &Value) -> Resource {
 }
 
 /// Returns a JSONPath without its leading dot.
-fn dotted_path(path: &Value) -> String {
+fn strip_leading_dot(path: &Value) -> String {
     path.as_str().unwrap_or_default().trim_start_matches('.').to_owned()
 }
 

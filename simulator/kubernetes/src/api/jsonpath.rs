@@ -69,7 +69,7 @@ impl PathSegment {
             Self::Where { path, equal, value: expected } => items()
                 .filter(|item| {
                     let found = path.iter().try_fold(*item, |item, name| item.get(name));
-                    found.is_some_and(|found| (plain_text(found) == *expected) == *equal)
+                    found.is_some_and(|found| (unquoted_text(found) == *expected) == *equal)
                 })
                 .collect(),
         }
@@ -77,7 +77,7 @@ impl PathSegment {
 }
 
 /// Returns a string without quotes, and any other value as JSON.
-pub(crate) fn plain_text(value: &Value) -> String {
+pub(crate) fn unquoted_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 

@@ -10,7 +10,7 @@ const INVALID_LABEL_1035_MESSAGE: &str = "a DNS-1035 label must consist of lower
 
 /// The characters of `generateName` suffixes. There are no vowels, so a suffix cannot spell a word.
 const SUFFIX_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-const MAX_PREFIX_LENGTH: usize = 63 - 5;
+const MAX_NAME_PREFIX_LENGTH: usize = 63 - 5;
 
 pub(super) fn check_dns_subdomain(name: &str) -> Option<String> {
     if name.len() > 253 {
@@ -68,7 +68,7 @@ pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
 
 /// Returns the `generateName` prefix `base` followed by five random characters.
 pub(super) fn generate_name(base: &str, rng: &mut SmallRng) -> String {
-    let mut name: String = base.chars().take(MAX_PREFIX_LENGTH).collect();
+    let mut name: String = base.chars().take(MAX_NAME_PREFIX_LENGTH).collect();
     for _ in 0..5 {
         name.push(char::from(SUFFIX_ALPHABET[rng.random_range(0..SUFFIX_ALPHABET.len())]));
     }

@@ -22,7 +22,7 @@ use crate::api::{
 pub use crate::compat::controllers_disruption::*;
 
 /// How long an evicted pod stays in `disruptedPods` if it is not deleted.
-const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+const DISRUPTED_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 #[derive(Debug, Default)]
 pub struct DisruptionController;
@@ -95,11 +95,11 @@ fn expected_pod_counts(
         return Ok((count, least));
     }
     if !spec["minAvailable"].is_null() {
-        let scale = expected_scale(api, pods)?;
+        let scale = total_desired_replicas(api, pods)?;
         return Ok((scale, resolve_int_or_percent(&spec["minAvailable"], scale)));
     }
     if !spec["maxUnavailable"].is_null() {
-        let scale = expected_scale(api, pods)?;
+        let scale = total_desired_replicas(api, pods)?;
         let unavailable = resolve_int_or_percent(&spec["maxUnavailable"], scale);
         return Ok((scale, (scale - unavailable).max(0)));
     }
@@ -113,7 +113,7 @@ fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
 }
 
 /// Returns the sum of the desired replicas of the StatefulSets that own these pods.
-fn expected_scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
+fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     let mut scales = BTreeMap::new();
     for pod in pods {
         let owner = pod
@@ -142,7 +142,7 @@ fn pending_disruptions(
     let known = budget["status"]["disruptedPods"].as_object();
     for (name, at) in known.into_iter().flatten() {
         let pod = pods.iter().find(|pod| pod.name() == name);
-        let until = timestamp_from_json(at).map(|at| at + DELETION_TIMEOUT);
+        let until = timestamp_from_json(at).map(|at| at + DISRUPTED_POD_TIMEOUT);
         if let (Some(pod), Some(until)) = (pod, until)
             && !pod.is_terminating()
             && until > now

@@ -13,7 +13,7 @@ use crate::api::{ApiServer, resource::EVENTS};
 pub use crate::compat::controllers_events::*;
 
 const MAX_EVENT_BURST: f64 = 25.0;
-const TOKENS_PER_SECOND: f64 = 1.0 / 300.0;
+const TOKEN_REFILL_PER_SECOND: f64 = 1.0 / 300.0;
 /// How long after its last occurrence a repeated Event still increments the count instead of creating a new Event.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
@@ -104,7 +104,7 @@ impl EventRecorder {
     fn try_take_token(&mut self, uid: &str, now: Timestamp) -> bool {
         let full = TokenBucket { tokens: MAX_EVENT_BURST, at: now };
         let budget = self.budgets.entry(uid.to_owned()).or_insert(full);
-        let refill = now.duration_since(budget.at).as_secs_f64() * TOKENS_PER_SECOND;
+        let refill = now.duration_since(budget.at).as_secs_f64() * TOKEN_REFILL_PER_SECOND;
         budget.tokens = (budget.tokens + refill).min(MAX_EVENT_BURST);
         budget.at = now;
         let has_token = budget.tokens >= 1.0;
@@ -117,7 +117,7 @@ impl EventRecorder {
     fn prune_expired(&mut self, now: Timestamp) {
         self.known.retain(|_, known| now.duration_since(known.last) <= DEDUPLICATION_PERIOD);
         self.budgets.retain(|_, budget| {
-            let refilled = now.duration_since(budget.at).as_secs_f64() * TOKENS_PER_SECOND;
+            let refilled = now.duration_since(budget.at).as_secs_f64() * TOKEN_REFILL_PER_SECOND;
             budget.tokens + refilled < MAX_EVENT_BURST
         });
     }

@@ -33,7 +33,7 @@ impl Controller for GarbageCollector {
 
     fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         let object = &change.object;
-        let this = qualified_key(change.resource_id(), object);
+        let this = key_with_resource(change.resource_id(), object);
         let owners = object.owners();
         self.update_index(change, &this, &owners);
         if change.deleted {
@@ -189,7 +189,7 @@ fn update_without_finalizer(
 }
 
 /// Returns a queue key that includes the resource, because owners and dependents can be of any kind.
-fn qualified_key(resource_id: &str, object: &Value) -> Key {
+fn key_with_resource(resource_id: &str, object: &Value) -> Key {
     Key::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }
 
@@ -222,5 +222,5 @@ fn foreground_owner_key(api: &ApiServer, dependent: &Value, owner: &Owner) -> Op
     let found = resolve_owner(api, dependent, owner).ok()??;
     let waits = found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER);
     let resource = api.resource_of_kind(&owner.api_version, &owner.kind)?;
-    waits.then(|| qualified_key(&resource.id, &found))
+    waits.then(|| key_with_resource(&resource.id, &found))
 }

@@ -29,7 +29,7 @@ const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";
 const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 /// How long pods remain after their Node is deleted.
-const ORPHANED_POD_DELAY: SignedDuration = SignedDuration::from_secs(40);
+const ORPHANED_POD_DELETION_DELAY: SignedDuration = SignedDuration::from_secs(40);
 
 /// The conditions that the kubelet of a healthy node reports, as (type, status, reason, message).
 pub(crate) const HEALTHY_NODE_CONDITIONS: [(&str, &str, &str, &str); 4] = [
@@ -111,7 +111,7 @@ impl NodeLifecycleController {
         deadline + SignedDuration::from_nanos(i64::try_from(wait).unwrap_or(0))
     }
 
-    /// Force-deletes the pods of a deleted Node once `ORPHANED_POD_DELAY` has passed.
+    /// Force-deletes the pods of a deleted Node once `ORPHANED_POD_DELETION_DELAY` has passed.
     fn delete_orphaned_pods(
         &mut self,
         cluster: &mut ControllerClient,
@@ -122,7 +122,8 @@ impl NodeLifecycleController {
             self.gone.remove(node);
             return Ok(Requeue::No);
         }
-        let until = *self.gone.entry(node.to_owned()).or_insert(cluster.now()) + ORPHANED_POD_DELAY;
+        let until = *self.gone.entry(node.to_owned()).or_insert(cluster.now())
+            + ORPHANED_POD_DELETION_DELAY;
         if until > cluster.now() {
             return Ok(Requeue::At(until));
         }

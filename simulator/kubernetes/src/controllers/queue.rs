@@ -133,7 +133,7 @@ impl WorkQueue {
             }
             Err(_) => {
                 let failures = self.failures.entry(key.clone()).or_insert(0);
-                let at = now + retry_after(*failures);
+                let at = now + retry_delay(*failures);
                 *failures += 1;
                 self.again.add(key, at);
             }
@@ -141,7 +141,7 @@ impl WorkQueue {
     }
 }
 
-fn retry_after(failures: u32) -> SignedDuration {
+fn retry_delay(failures: u32) -> SignedDuration {
     let millis = 5_i64.saturating_mul(1_i64 << failures.min(30));
     SignedDuration::from_millis(millis.min(1_000_000))
 }

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 const INITIAL_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_DELAY: SignedDuration = SignedDuration::from_secs(300);
-const RESET_PERIOD: SignedDuration = SignedDuration::from_secs(600);
+const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_secs(600);
 
 /// The back-off of one container or image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,9 @@ impl Backoff {
     }
 
     fn unexpired_entry(&self, failed: Timestamp) -> Option<&BackoffEntry> {
-        self.entry.as_ref().filter(|entry| failed.duration_since(entry.updated) <= RESET_PERIOD)
+        self.entry
+            .as_ref()
+            .filter(|entry| failed.duration_since(entry.updated) <= BACKOFF_RESET_PERIOD)
     }
 }
 

@@ -145,7 +145,7 @@ impl ContainerWorker {
     }
 
     /// Updates the reported state from the container's actual state.
-    pub(super) fn refresh_view(&mut self, now: Timestamp) {
+    pub(super) fn update_reported_state(&mut self, now: Timestamp) {
         let state = match (&self.state, &self.blocked) {
             (RuntimeState::Running { id, since }, _) => {
                 ReportedState::Running { id: *id, since: *since }

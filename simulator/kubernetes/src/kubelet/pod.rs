@@ -152,7 +152,7 @@ impl PodWorker {
 
     pub(super) fn relist_containers(&mut self, now: Timestamp) {
         for container in &mut self.containers {
-            container.refresh_view(now);
+            container.update_reported_state(now);
         }
     }
 

@@ -93,7 +93,7 @@ impl PodWorker {
         };
         // The back-off appears in the status only at the next sync, as on a real node, where the status is written
         // before containers are started.
-        container.refresh_view(now);
+        container.update_reported_state(now);
         let name = &container.name;
         let message = format!("Back-off restarting failed container {name} in pod {full}");
         let event = ("Warning", "BackOff");
@@ -110,7 +110,7 @@ impl PodWorker {
         let now = context.now();
         let image = self.container_spec(index).text("/image").to_owned();
         let container = &mut self.containers[index];
-        container.refresh_view(now);
+        container.update_reported_state(now);
         let Some((failed_image, failed)) = &container.pull_failed else {
             container.start_at = container.retry_at.filter(|at| *at <= now);
             return;
@@ -273,7 +273,7 @@ impl PodWorker {
         let was_stopping = container.stopping;
         container.record_exit(code, cause, message, at);
         if was_stopping {
-            container.refresh_view(context.now());
+            container.update_reported_state(context.now());
             self.sync_at = Some(context.now());
         } else {
             self.relist_at = Some(context.next_relist_time());

@@ -11,7 +11,7 @@ use serde_json::Value;
 /// The maximum number of bytes taken from the container log.
 const MAX_LOG_BYTES: usize = 2048;
 /// The maximum number of bytes taken from `/dev/termination-log`.
-const MAX_FILE_BYTES: usize = 4096;
+const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 /// The maximum combined size of a pod's termination messages, in bytes.
 const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
 /// The maximum number of lines taken from the container log.
@@ -39,7 +39,7 @@ pub(super) fn termination_message(
         }
         last_bytes(text, MAX_LOG_BYTES)
     } else {
-        last_bytes(written, MAX_FILE_BYTES)
+        last_bytes(written, MAX_TERMINATION_LOG_BYTES)
     };
     first_bytes(message, MAX_POD_MESSAGE_BYTES / containers.max(1))
 }

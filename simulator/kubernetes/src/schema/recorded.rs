@@ -115,7 +115,7 @@ fn replay(scenario: &Value) {
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled = finalize_apply(before.as_ref(), &found, expected);
+                    let settled = mimic_server_after_apply(before.as_ref(), &found, expected);
                     assert_managers(&settled, expected, &what);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
@@ -150,7 +150,7 @@ fn replay(scenario: &Value) {
 
 /// Mimics the API server after an apply: takes the defaults from the recorded response, and restores the old timestamps
 /// if nothing else changed.
-fn finalize_apply(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
+fn mimic_server_after_apply(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {

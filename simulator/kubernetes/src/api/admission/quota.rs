@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Resources that every container must specify if a quota covers them.
-const MANDATORY_RESOURCES: [&str; 6] =
+const REQUIRED_CONTAINER_RESOURCES: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 
 impl ApiServer {
@@ -49,7 +49,7 @@ impl ApiServer {
             if r.id == PODS.id && live.is_none() {
                 check_required_resources(quota, &object["spec"]).map_err(reject)?;
             }
-            charged.extend(charge_quota(quota, &increase).map_err(reject)?);
+            charged.extend(add_to_quota_usage(quota, &increase).map_err(reject)?);
         }
         let server = WriteContext {
             manager: "kube-apiserver",
@@ -58,7 +58,7 @@ impl ApiServer {
             ..writer.clone()
         };
         for quota in charged {
-            self.update_as(&server, &RESOURCE_QUOTAS, "status", quota)?;
+            self.update_object(&server, &RESOURCE_QUOTAS, "status", quota)?;
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl ApiServer {
 fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let limited = parse_resource_list(&quota["status"]["hard"]);
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let limits = MANDATORY_RESOURCES.into_iter();
+    let limits = REQUIRED_CONTAINER_RESOURCES.into_iter();
     for name in limits.filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
         for container in usage::containers(spec) {
@@ -92,7 +92,7 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
 
 /// Returns `quota` with `increase` added to its usage, or `None` if it limits none of the resources in `increase`.
 /// Fails if the new usage would exceed a limit.
-fn charge_quota(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
+fn add_to_quota_usage(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);
     let counted: Vec<(&String, &Amount)> =

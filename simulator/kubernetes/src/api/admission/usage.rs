@@ -51,7 +51,7 @@ pub(super) fn object_usage(r: &Resource, object: &Value) -> ResourceAmounts {
 }
 
 /// Returns a usage of 1 for the resource `name`.
-pub(crate) fn usage_of_one(name: &str) -> ResourceAmounts {
+pub(crate) fn single_unit_usage(name: &str) -> ResourceAmounts {
     ResourceAmounts::from([(name.to_owned(), Amount::from_count(1))])
 }
 

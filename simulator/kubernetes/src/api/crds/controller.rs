@@ -127,7 +127,7 @@ impl ApiServer {
         for object in self.list(&r, None) {
             let place = (object.namespace(), object.name());
             // An object that cannot be deleted also blocks the deletion of the CRD.
-            let _ = self.delete_as(writer, &r, place, &DeleteOptions::default());
+            let _ = self.delete_object(writer, &r, place, &DeleteOptions::default());
         }
     }
 
@@ -139,7 +139,7 @@ impl ApiServer {
 
     fn write_crd_status(&mut self, writer: &WriteContext, mut definition: Value) {
         metadata::metadata_mut(&mut definition).remove("resourceVersion");
-        self.update_as(writer, &DEFINITIONS, "status", definition)
+        self.update_object(writer, &DEFINITIONS, "status", definition)
             .expect("the API server's own status update of a stored CRD should succeed");
     }
 }

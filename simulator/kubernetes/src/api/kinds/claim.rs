@@ -35,7 +35,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
     validate,
     validate_update,
     admit_update: admit_expansion,
-    warn: |claim| warnings::for_claim(&claim["spec"], "spec"),
+    warn: |claim| warnings::claim_warnings(&claim["spec"], "spec"),
     limits: Some(limits::claim_violations),
     grows: true,
     uses: quota_usage,
@@ -50,7 +50,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
         ("Age", 0),
         ("VolumeMode", 1),
     ],
-    cells,
+    cells: table_cells,
     ..Kind::DEFAULTS
 });
 
@@ -165,7 +165,7 @@ fn quota_usage(claim: &Value) -> ResourceAmounts {
     used
 }
 
-fn cells(now: Timestamp, claim: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, claim: &Value) -> Vec<Value> {
     let (spec, status) = (&claim["spec"], &claim["status"]);
     let bound = text_or(&spec["volumeName"], "");
     let (capacity, access) = if bound.is_empty() {

@@ -11,11 +11,11 @@ pub static CONTROLLER_REVISIONS: Resource = Resource::built_in(&Kind {
     api: ("apps", "v1"),
     names: ["controllerrevisions", "controllerrevision", "ControllerRevision"],
     columns: &[("Name", 0), ("Controller", 0), ("Revision", 0), ("Age", 0)],
-    cells,
+    cells: table_cells,
     ..Kind::DEFAULTS
 });
 
-fn cells(now: Timestamp, revision: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, revision: &Value) -> Vec<Value> {
     let owner = array_items(&revision["metadata"]["ownerReferences"])
         .find(|owner| owner["controller"] == true)
         .map_or("<none>".to_owned(), |owner| {

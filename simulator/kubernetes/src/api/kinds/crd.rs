@@ -23,7 +23,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     status: true,
     generation: true,
     unconditional_update: false,
-    default,
+    default: set_defaults,
     prepare_create: |definition| definition["status"] = crds::initial_status(definition),
     validate,
     validate_update,
@@ -39,7 +39,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
 /// The finalizer that keeps a CRD until its custom resources are deleted.
 pub(crate) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
-fn default(definition: &mut Value) {
+fn set_defaults(definition: &mut Value) {
     let spec = ensure_object(&mut definition["spec"]);
     let names = ensure_object(spec.entry("names").or_insert(Value::Null));
     if let Some(kind) = names.get("kind").and_then(Value::as_str).map(str::to_owned) {

@@ -12,7 +12,7 @@ pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
     id: "deployments.apps",
     names: ["deployments", "deployment", "Deployment"],
     short_names: &[Borrowed("deploy")],
-    default,
+    default: set_defaults,
     prepare_create: |deployment| deployment["status"] = json!({}),
     validate: workload::validate,
     validate_update: workload::check_selector_unchanged,
@@ -26,11 +26,11 @@ pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
         ("Images", 1),
         ("Selector", 1),
     ],
-    cells,
+    cells: table_cells,
     ..workload::KIND_DEFAULTS
 });
 
-fn default(deployment: &mut Value) {
+fn set_defaults(deployment: &mut Value) {
     let spec = ensure_object(&mut deployment["spec"]);
     set_if_empty(spec, "replicas", 1);
     set_if_empty(spec, "revisionHistoryLimit", 10);
@@ -45,7 +45,7 @@ fn default(deployment: &mut Value) {
     pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
 }
 
-fn cells(now: Timestamp, deployment: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, deployment: &Value) -> Vec<Value> {
     let status = &deployment["status"];
     let mut cells = vec![
         deployment.name().into(),

@@ -32,7 +32,7 @@ pub static POD_DISRUPTION_BUDGETS: Resource = Resource::built_in(&Kind {
         ("Allowed Disruptions", 0),
         ("Age", 0),
     ],
-    cells,
+    cells: table_cells,
     ..Kind::DEFAULTS
 });
 
@@ -82,7 +82,7 @@ fn parse_percent(text: &str) -> Option<u64> {
     text.strip_suffix('%')?.parse().ok()
 }
 
-fn cells(now: Timestamp, budget: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, budget: &Value) -> Vec<Value> {
     let limit = |name: &str| match &budget["spec"][name] {
         Value::String(text) => text.as_str().into(),
         Value::Number(number) => number.to_string().into(),

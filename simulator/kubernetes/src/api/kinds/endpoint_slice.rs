@@ -18,11 +18,11 @@ pub static ENDPOINT_SLICES: Resource = Resource::built_in(&Kind {
         }
     },
     columns: &[("Name", 0), ("AddressType", 0), ("Ports", 0), ("Endpoints", 0), ("Age", 0)],
-    cells,
+    cells: table_cells,
     ..Kind::DEFAULTS
 });
 
-fn cells(now: Timestamp, slice: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     let ports: Vec<String> =
         array_items(&slice["ports"]).map(|port| port["port"].to_string()).collect();
     let addresses: Vec<String> = array_items(&slice["endpoints"])

@@ -18,7 +18,7 @@ pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
         "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
     ),
     etcd_prefix: "services/endpoints",
-    default,
+    default: set_defaults,
     columns: &[("Name", 0), ("Endpoints", 0), ("Age", 0)],
     cells: |now, endpoints| {
         let shown = format_addresses(endpoints);
@@ -27,7 +27,7 @@ pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
     ..Kind::DEFAULTS
 });
 
-fn default(endpoints: &mut Value) {
+fn set_defaults(endpoints: &mut Value) {
     for subset in list_objects_mut(ensure_object(endpoints), "subsets") {
         for port in list_objects_mut(subset, "ports") {
             set_if_empty(port, "protocol", "TCP");

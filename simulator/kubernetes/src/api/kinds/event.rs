@@ -19,7 +19,7 @@ pub static EVENTS: Resource = Resource::built_in(&Kind {
             "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
             "reportingComponent": "", "reportingInstance": "",
         });
-        add_empty_fields(event, &empty);
+        add_missing_fields(event, &empty);
     },
     validate: |event| validate(event, true),
     selectable: &[
@@ -50,7 +50,7 @@ pub static EVENTS_V1: Resource = Resource::built_in(&Kind {
             "deprecatedSource": {}, "deprecatedFirstTimestamp": null,
             "deprecatedLastTimestamp": null, "eventTime": null,
         });
-        add_empty_fields(event, &empty);
+        add_missing_fields(event, &empty);
     },
     validate: |event| validate(event, false),
     selectable: &[
@@ -85,7 +85,7 @@ const EVENT_KIND_BASE: Kind = Kind {
         ("Count", 1),
         ("Name", 1),
     ],
-    cells,
+    cells: table_cells,
     ..Kind::DEFAULTS
 };
 
@@ -125,7 +125,7 @@ fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
 }
 
 /// Copies the fields of `shown` that `event` lacks into `event`. Go serializes these fields even when they are empty.
-fn add_empty_fields(event: &mut Value, shown: &Value) {
+fn add_missing_fields(event: &mut Value, shown: &Value) {
     let event = ensure_object(event);
     for (name, value) in shown.as_object().into_iter().flatten() {
         event.entry(name).or_insert_with(|| value.clone());
@@ -168,7 +168,7 @@ fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
     causes
 }
 
-fn cells(now: Timestamp, event: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, event: &Value) -> Vec<Value> {
     // Handles events from either API group, counted by `count` or by `series`.
     let field = |core: &str, own: &str| match &event[core] {
         Value::Null => &event[own],

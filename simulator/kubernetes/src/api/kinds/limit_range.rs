@@ -12,12 +12,12 @@ pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
     names: ["limitranges", "limitrange", "LimitRange"],
     short_names: &[Borrowed("limits")],
     created_by_update: true,
-    default,
+    default: set_defaults,
     ..Kind::DEFAULTS
 });
 
 /// Defaults a LimitRange's container limits: `default` from `max`, and `defaultRequest` from `default` or `min`.
-fn default(range: &mut Value) {
+fn set_defaults(range: &mut Value) {
     let limits = range["spec"]["limits"].as_array_mut();
     for limit in limits.into_iter().flatten() {
         if limit["type"] != "Container" {

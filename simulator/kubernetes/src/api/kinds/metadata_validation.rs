@@ -32,7 +32,7 @@ pub(super) fn check_labels(labels: &Value, at: &str, causes: &mut Vec<StatusCaus
         if value.len() > 63 {
             let why = "must be no more than 63 characters";
             causes.push(StatusCause::invalid_text(at, value, why));
-        } else if !value.is_empty() && !is_name_part(value) {
+        } else if !value.is_empty() && !is_valid_name_part(value) {
             causes.push(StatusCause::invalid_text(at, value, INVALID_LABEL_VALUE_MESSAGE));
         }
     }
@@ -132,12 +132,12 @@ fn check_qualified_name(key: &str, at: &str, causes: &mut Vec<StatusCause>) {
     } else if name.len() > 63 {
         reject("name part must be no more than 63 characters".to_owned());
     }
-    if !is_name_part(name) {
+    if !is_valid_name_part(name) {
         reject(INVALID_NAME_MESSAGE.to_owned());
     }
 }
 
-fn is_name_part(text: &str) -> bool {
+fn is_valid_name_part(text: &str) -> bool {
     let edge = |b: Option<&u8>| b.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = text.as_bytes();
     edge(bytes.first())

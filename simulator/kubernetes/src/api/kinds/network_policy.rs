@@ -13,7 +13,7 @@ pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
     names: ["networkpolicies", "networkpolicy", "NetworkPolicy"],
     short_names: &[Borrowed("netpol")],
     generation: true,
-    default,
+    default: set_defaults,
     columns: &[("Name", 0), ("Pod-Selector", 0), ("Age", 0)],
     cells: |now, policy| {
         let selector = format_labels(&policy["spec"]["podSelector"]["matchLabels"]);
@@ -22,7 +22,7 @@ pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
     ..Kind::DEFAULTS
 });
 
-fn default(policy: &mut Value) {
+fn set_defaults(policy: &mut Value) {
     let spec = &mut policy["spec"];
     if spec["policyTypes"].as_array().is_none_or(Vec::is_empty) {
         let sends = spec["egress"].as_array().is_some_and(|it| !it.is_empty());

@@ -28,13 +28,13 @@ pub static NODES: Resource = Resource::built_in(&Kind {
         ("Kernel-Version", 1),
         ("Container-Runtime", 1),
     ],
-    cells,
+    cells: table_cells,
     ..Kind::DEFAULTS
 });
 
 const ROLE_LABEL_PREFIX: &str = "node-role.kubernetes.io/";
 
-fn cells(now: Timestamp, node: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, node: &Value) -> Vec<Value> {
     let status = &node["status"];
     let info = &status["nodeInfo"];
     let mut state = match node.condition("Ready").map(|condition| condition["status"] == "True") {

@@ -51,7 +51,7 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     validate_status,
     validate_update: validation::validate_update,
     complete: |pod| add_default_tolerations(ensure_object(&mut pod["spec"])),
-    warn: warnings::for_pod,
+    warn: warnings::pod_warnings,
     limits: Some(limits::pod_violations),
     uses: quota_usage,
     grace: Some(grace_period_seconds),
@@ -66,7 +66,7 @@ pub static PODS: Resource = Resource::built_in(&Kind {
         "status.nominatedNodeName",
     ],
     columns: columns::COLUMNS,
-    cells: columns::cells,
+    cells: columns::table_cells,
     ..Kind::DEFAULTS
 });
 

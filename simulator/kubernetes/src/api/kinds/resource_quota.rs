@@ -15,7 +15,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::usage_of_one("resourcequotas"),
+    uses: |_| usage::single_unit_usage("resourcequotas"),
     ..Kind::DEFAULTS
 });
 

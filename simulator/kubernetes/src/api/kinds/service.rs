@@ -33,7 +33,7 @@ pub static SERVICES: Resource = Resource::built_in(&Kind {
     check_name: names::check_dns_1035_label,
     default: set_defaults,
     prepare_create: |service| service["status"] = json!({"loadBalancer": {}}),
-    prepare_update: keep_allocations,
+    prepare_update: keep_allocated_addresses,
     validate,
     validate_update,
     allocate: allocate_addresses,
@@ -80,7 +80,7 @@ fn set_defaults(service: &mut Value) {
 }
 
 /// Copies the allocated cluster IP and node ports from `live` if the update omits them.
-fn keep_allocations(service: &mut Value, live: &Value) {
+fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     drop_type_dependent_fields(&mut service["spec"], &live["spec"]);
     let has_node_ports = has_node_ports(&service["spec"]);
     let spec = ensure_object(&mut service["spec"]);
@@ -332,7 +332,7 @@ mod tests {
         let changed_to = |kind: &str| {
             let mut service = live.clone();
             service["spec"]["type"] = json!(kind);
-            keep_allocations(&mut service, &live);
+            keep_allocated_addresses(&mut service, &live);
             service["spec"].take()
         };
         let ports = &live["spec"]["ports"];

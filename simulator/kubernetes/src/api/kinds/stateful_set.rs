@@ -23,7 +23,7 @@ pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
     validate,
     validate_status: |set| validate_status(&set["status"]),
     validate_update,
-    warn: warnings::for_stateful_set,
+    warn: warnings::stateful_set_warnings,
     columns: &[("Name", 0), ("Ready", 0), ("Age", 0), ("Containers", 1), ("Images", 1)],
     cells: |now, set| {
         let ready = workload::ready_cell(set);

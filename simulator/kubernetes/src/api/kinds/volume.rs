@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{Kind, age, array_items, ensure_object, join_or, set_if_empty, text_or};
 use crate::{
-    api::{Resource, jsonpath::plain_text},
+    api::{Resource, jsonpath::unquoted_text},
     object::{Meta, add_finalizer},
 };
 
@@ -75,7 +75,7 @@ pub(super) fn displayed_phase(object: &Value) -> &str {
 }
 
 pub(super) fn format_size(value: &Value) -> String {
-    if value.is_null() { String::new() } else { plain_text(value) }
+    if value.is_null() { String::new() } else { unquoted_text(value) }
 }
 
 /// Formats access modes as kubectl abbreviates them, such as `RWO`.

@@ -16,22 +16,22 @@ use crate::{
     object::Meta,
 };
 
-pub(super) fn for_pod(pod: &Value) -> Vec<String> {
+pub(super) fn pod_warnings(pod: &Value) -> Vec<String> {
     let bad_name = names::check_dns_label(pod.name()).map(|why| {
         format!(
             "metadata.name: this is used in the Pod's hostname, which can result in surprising behavior; a DNS \
              label is recommended: [{why}]"
         )
     });
-    bad_name.into_iter().chain(for_pod_spec(&pod["spec"], "spec")).collect()
+    bad_name.into_iter().chain(pod_spec_warnings(&pod["spec"], "spec")).collect()
 }
 
-pub(super) fn for_stateful_set(set: &Value) -> Vec<String> {
+pub(super) fn stateful_set_warnings(set: &Value) -> Vec<String> {
     let spec = &set["spec"];
-    let mut warnings = for_pod_spec(&spec["template"]["spec"], "spec.template.spec");
+    let mut warnings = pod_spec_warnings(&spec["template"]["spec"], "spec.template.spec");
     for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         let at = format!("spec.volumeClaimTemplates[{index}]");
-        warnings.extend(for_claim(&claim["spec"], &at));
+        warnings.extend(claim_warnings(&claim["spec"], &at));
     }
     if spec["revisionHistoryLimit"].as_i64().is_some_and(|it| it < 0) {
         let why = "a negative value retains all historical revisions; a value >= 0 is recommended";
@@ -40,7 +40,7 @@ pub(super) fn for_stateful_set(set: &Value) -> Vec<String> {
     warnings
 }
 
-pub(super) fn for_claim(spec: &Value, at: &str) -> Vec<String> {
+pub(super) fn claim_warnings(spec: &Value, at: &str) -> Vec<String> {
     let parts = ["requests", "limits"].into_iter();
     let warnings = parts.filter_map(|part| {
         let at = format!("{at}.resources.{part}[storage]");
@@ -67,7 +67,7 @@ fn containers_with_paths<'a>(spec: &'a Value, at: &str) -> Vec<(String, &'a Valu
     all.collect()
 }
 
-fn for_pod_spec(spec: &Value, at: &str) -> Vec<String> {
+fn pod_spec_warnings(spec: &Value, at: &str) -> Vec<String> {
     let containers = containers_with_paths(spec, at);
     let mut warnings = Vec::new();
     for (at, container) in &containers {

@@ -37,10 +37,10 @@ impl ApiServer {
         r: &Resource,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.create_as(&WriteContext::new(now, actor), r, object).map(|written| written.object)
+        self.create_object(&WriteContext::new(now, actor), r, object).map(|written| written.object)
     }
 
-    pub(crate) fn create_as(
+    pub(crate) fn create_object(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -94,7 +94,7 @@ impl ApiServer {
         if r.id == NAMESPACES.id && !writer.dry_run {
             let account = json!({"metadata": {"namespace": name, "name": "default"}});
             let controller = WriteContext::new(writer.now, "kube-controller-manager");
-            self.create_as(&controller, &SERVICE_ACCOUNTS, account)?;
+            self.create_object(&controller, &SERVICE_ACCOUNTS, account)?;
         }
         Ok(object)
     }

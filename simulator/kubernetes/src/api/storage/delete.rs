@@ -61,12 +61,12 @@ impl ApiServer {
         name: &str,
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
-        match self.delete_as(&WriteContext::new(now, actor), r, (namespace, name), options)? {
+        match self.delete_object(&WriteContext::new(now, actor), r, (namespace, name), options)? {
             DeleteOutcome::Gone(object) | DeleteOutcome::Marked(object) => Ok(object),
         }
     }
 
-    pub(crate) fn delete_as(
+    pub(crate) fn delete_object(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -90,7 +90,7 @@ impl ApiServer {
             self.commit(writer, r, object)
         };
         if finished {
-            return Ok(DeleteOutcome::Gone(self.purge(writer, r, (*marked).clone())));
+            return Ok(DeleteOutcome::Gone(self.remove_from_store(writer, r, (*marked).clone())));
         }
         Ok(DeleteOutcome::Marked(marked))
     }

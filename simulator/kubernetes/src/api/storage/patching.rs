@@ -42,7 +42,7 @@ impl PatchKind {
 }
 
 impl ApiServer {
-    fn merge_schema(&self, r: &Resource) -> TypeSchema {
+    fn type_schema(&self, r: &Resource) -> TypeSchema {
         match self.registry.custom_version(r) {
             Some(version) => version.shape.clone(),
             None => TypeSchema::builtin(&r.group, &r.kind),
@@ -58,7 +58,7 @@ impl ApiServer {
         object: &Value,
     ) -> Value {
         let manager = field_manager_for(writer, r, subresource);
-        let mut tracked = schema::track_update(live, object, &manager, &self.merge_schema(r));
+        let mut tracked = schema::track_update(live, object, &manager, &self.type_schema(r));
         if let Some(live) = live {
             schema::restore_times_if_unchanged(live, &mut tracked);
         }
@@ -66,7 +66,7 @@ impl ApiServer {
     }
 
     /// Returns the result of a server-side apply of `applied` to `live`.
-    pub(crate) fn merge_apply_patch(
+    pub(crate) fn apply_server_side(
         &self,
         writer: &WriteContext,
         r: &Resource,
@@ -76,7 +76,7 @@ impl ApiServer {
         force: bool,
     ) -> ApiResult<Value> {
         let manager = field_manager_for(writer, r, subresource);
-        server_side_apply(live, applied, &manager, force, &self.merge_schema(r))
+        server_side_apply(live, applied, &manager, force, &self.type_schema(r))
     }
 
     /// Returns the result of applying a JSON, merge or strategic merge patch to `live`.
@@ -96,7 +96,7 @@ impl ApiServer {
         let patched = match kind {
             PatchKind::Json => schema::json_patch(live, patch),
             PatchKind::Strategic => {
-                schema::strategic_merge_patch(live, patch, &self.merge_schema(r))
+                schema::strategic_merge_patch(live, patch, &self.type_schema(r))
             }
             PatchKind::Merge | PatchKind::Apply => Ok(schema::merge_patch(live, patch)),
         };

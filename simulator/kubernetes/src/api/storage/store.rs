@@ -153,7 +153,7 @@ impl Store {
         object["metadata"]["resourceVersion"] = self.revision.to_string().into();
         let (namespace, name) = object_key(&object);
         let object = Arc::new(object);
-        let resource = self.intern(resource);
+        let resource = self.intern_resource_id(resource);
         let collection = self.collections.entry(Arc::clone(&resource)).or_default();
         let names = collection.entry(namespace.clone()).or_default();
         let previous = names.insert(name.clone(), Arc::clone(&object));
@@ -205,7 +205,7 @@ impl Store {
         self.revision += 1;
         last["metadata"]["resourceVersion"] = self.revision.to_string().into();
         let object = Arc::new(last);
-        let resource = self.intern(resource);
+        let resource = self.intern_resource_id(resource);
         self.record_change(Change {
             revision: self.revision,
             at: now,
@@ -232,7 +232,7 @@ impl Store {
     }
 
     /// Returns the oldest revision from which a watch of `resource` can start.
-    pub(crate) fn watchable_since(&self, resource: &str) -> u64 {
+    pub(crate) fn oldest_watchable_revision(&self, resource: &str) -> u64 {
         self.windows.get(resource).map_or(0, WatchCacheWindow::oldest_watchable_revision)
     }
 
@@ -302,7 +302,7 @@ impl Store {
         }
     }
 
-    fn intern(&self, resource: &str) -> Arc<str> {
+    fn intern_resource_id(&self, resource: &str) -> Arc<str> {
         match self.collections.get_key_value(resource) {
             Some((known, _)) => Arc::clone(known),
             None => Arc::from(resource),

@@ -48,10 +48,10 @@ impl ApiServer {
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
         let writer = WriteContext::new(now, actor);
-        self.update_as(&writer, r, subresource, object).map(|written| written.object)
+        self.update_object(&writer, r, subresource, object).map(|written| written.object)
     }
 
-    pub(crate) fn update_as(
+    pub(crate) fn update_object(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -111,7 +111,7 @@ impl ApiServer {
             }
         }
         check_size(writer, r, &object)?;
-        Ok(self.commit_or_purge(writer, r, object, live))
+        Ok(self.commit_or_remove(writer, r, object, live))
     }
 
     fn validate_change(
@@ -139,7 +139,7 @@ impl ApiServer {
     }
 
     /// Stores the object if it changed, or removes it if it is terminating and nothing blocks its deletion any more.
-    fn commit_or_purge(
+    fn commit_or_remove(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -148,7 +148,7 @@ impl ApiServer {
     ) -> Arc<Value> {
         if can_be_removed(r, &object) {
             // The delete event carries the last stored state.
-            self.purge(writer, r, (**live).clone());
+            self.remove_from_store(writer, r, (**live).clone());
             return Arc::new(object);
         }
         if object == **live && self.matches_stored(r, live) {

@@ -13,7 +13,7 @@ const MIN_CAPACITY: usize = 100;
 const MAX_CAPACITY: usize = 100 * 1024;
 
 /// A full cache grows if its oldest change is younger than this.
-const EVENT_FRESH_PERIOD: SignedDuration = SignedDuration::from_secs(75);
+const CHANGE_FRESHNESS_PERIOD: SignedDuration = SignedDuration::from_secs(75);
 
 /// The revisions in the watch cache of one resource, oldest first.
 #[derive(Clone, Debug)]
@@ -46,9 +46,9 @@ impl WatchCacheWindow {
     fn resize(&mut self, now: Timestamp) {
         let age = |index: usize| self.changes.get(index).map(|(_, at)| now.duration_since(*at));
         let newest_quarter = self.capacity - self.capacity / 4;
-        if age(0).is_some_and(|age| age < EVENT_FRESH_PERIOD) {
+        if age(0).is_some_and(|age| age < CHANGE_FRESHNESS_PERIOD) {
             self.capacity = (self.capacity * 2).min(MAX_CAPACITY);
-        } else if age(newest_quarter).is_some_and(|age| age > EVENT_FRESH_PERIOD) {
+        } else if age(newest_quarter).is_some_and(|age| age > CHANGE_FRESHNESS_PERIOD) {
             self.capacity = (self.capacity / 2).max(MIN_CAPACITY);
         }
     }

@@ -22,7 +22,7 @@ use crate::{
 
 /// The maximum request size that etcd accepts (`--max-request-bytes`).
 const MAX_STORED_BYTES: usize = 1536 * 1024;
-const SIZE_CHECK_THRESHOLD: usize = 4 * 1024;
+const SIZE_CHECK_MIN_BYTES: usize = 4 * 1024;
 
 /// The time, field manager and options of one write request.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ impl<'a> WriteContext<'a> {
 /// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds have their own limits.
 pub(crate) fn check_size(writer: &WriteContext, r: &Resource, object: &Value) -> ApiResult<()> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
-    let measured = writer.size >= SIZE_CHECK_THRESHOLD && !is_built_in(r);
+    let measured = writer.size >= SIZE_CHECK_MIN_BYTES && !is_built_in(r);
     if measured && encode_json(object).len() > MAX_STORED_BYTES {
         return Err(ApiError::new(500, "", "etcdserver: request is too large"));
     }
@@ -111,7 +111,12 @@ impl ApiServer {
     }
 
     /// Removes the object from storage, unless this is a dry run.
-    pub(crate) fn purge(&mut self, writer: &WriteContext, r: &Resource, last: Value) -> Arc<Value> {
+    pub(crate) fn remove_from_store(
+        &mut self,
+        writer: &WriteContext,
+        r: &Resource,
+        last: Value,
+    ) -> Arc<Value> {
         if writer.dry_run {
             return Arc::new(last);
         }

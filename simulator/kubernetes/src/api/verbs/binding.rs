@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     rest::{ApiCall, HandlerResult, Target},
-    write::{created_status, replace_condition},
+    write::{created_response, replace_condition},
 };
 use crate::{
     api::{
@@ -30,10 +30,10 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         node: &str,
     ) -> Result<(), ApiError> {
-        self.bind_as(WriteContext::new(now, actor), (namespace, name), node, "")
+        self.bind_pod(WriteContext::new(now, actor), (namespace, name), node, "")
     }
 
-    fn bind_as(
+    fn bind_pod(
         &mut self,
         mut writer: WriteContext,
         (namespace, name): (&str, &str),
@@ -50,7 +50,7 @@ impl ApiServer {
         }
         let bound = pod_bound_to_node(pod, node, &metadata::format_time(writer.now))?;
         writer.tracked = true;
-        self.update_as(&writer, &PODS, "binding", bound).map(drop)
+        self.update_object(&writer, &PODS, "binding", bound).map(drop)
     }
 
     pub(crate) fn handle_binding(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
@@ -61,8 +61,8 @@ impl ApiServer {
             return Err(ApiError::new(422, "Invalid", why));
         }
         let place = (target.namespace(), target.name());
-        self.bind_as(writer, place, node, binding.uid())?;
-        Ok(created_status())
+        self.bind_pod(writer, place, node, binding.uid())?;
+        Ok(created_response())
     }
 }
 

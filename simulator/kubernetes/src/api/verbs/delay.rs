@@ -28,7 +28,7 @@ impl ApiServer {
             Method::GET => self.revision_wait_deadline(arrived, request.uri().query()?),
             Method::POST => {
                 let r = self.custom_resource_at(request.uri().path())?;
-                self.create_delayed_until(arrived, r)
+                self.create_delay_deadline(arrived, r)
             }
             _ => None,
         };

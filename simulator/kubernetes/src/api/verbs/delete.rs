@@ -25,7 +25,7 @@ impl ApiServer {
         let options = parse_delete_options(call)?;
         let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
         let place = (target.namespace(), target.name());
-        match self.delete_as(&writer, &target.r, place, &options.options)? {
+        match self.delete_object(&writer, &target.r, place, &options.options)? {
             DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
                 Ok(Reply::json(200, &success_status(&target.r, &object)).into())
             }
@@ -70,7 +70,7 @@ impl ApiServer {
         let mut deleted = Vec::new();
         for object in listed.objects {
             let place = (object.namespace(), object.name());
-            match self.delete_as(&writer, &target.r, place, &options.options) {
+            match self.delete_object(&writer, &target.r, place, &options.options) {
                 Ok(_) => deleted.push(self.registry.to_served_version(&target.r, &object)),
                 Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(error),

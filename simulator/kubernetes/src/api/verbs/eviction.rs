@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     rest::{ApiCall, HandlerResult, Target},
-    write::{created_status, replace_condition},
+    write::{created_response, replace_condition},
 };
 use crate::{
     api::{
@@ -38,10 +38,10 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
     ) -> Result<(), ApiError> {
-        self.evict_as(&WriteContext::new(now, actor), (namespace, name), options)
+        self.evict_pod(&WriteContext::new(now, actor), (namespace, name), options)
     }
 
-    fn evict_as(
+    fn evict_pod(
         &mut self,
         writer: &WriteContext,
         (namespace, name): (&str, &str),
@@ -54,7 +54,7 @@ impl ApiServer {
         self.mark_disrupted(writer, &pod)?;
         // Adding the `DisruptionTarget` condition changed the pod's `resourceVersion`.
         let options = DeleteOptions { resource_version: None, ..options.clone() };
-        self.delete_as(writer, &PODS, (namespace, name), &options).map(drop)
+        self.delete_object(writer, &PODS, (namespace, name), &options).map(drop)
     }
 
     pub(crate) fn handle_eviction(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
@@ -67,8 +67,8 @@ impl ApiServer {
             resource_version: text(&given["preconditions"]["resourceVersion"]),
             ..DeleteOptions::default()
         };
-        self.evict_as(&writer, (target.namespace(), target.name()), &options)?;
-        Ok(created_status())
+        self.evict_pod(&writer, (target.namespace(), target.name()), &options)?;
+        Ok(created_response())
     }
 
     /// Adds the `DisruptionTarget` condition to the pod.
@@ -85,7 +85,7 @@ impl ApiServer {
         replace_condition(&mut marked, condition);
         // This write does not change `managedFields`.
         let writer = WriteContext { tracked: true, ..writer.clone() };
-        self.update_as(&writer, &PODS, "status", marked).map(drop)
+        self.update_object(&writer, &PODS, "status", marked).map(drop)
     }
 
     /// Consumes one disruption from the PodDisruptionBudget that covers the pod, if there is one.
@@ -112,7 +112,7 @@ impl ApiServer {
             return Ok(());
         }
         let spent = decrement_budget(budget, pod, &metadata::format_time(writer.now))?;
-        self.update_as(writer, &BUDGETS, "status", spent).map(drop)
+        self.update_object(writer, &BUDGETS, "status", spent).map(drop)
     }
 }
 

@@ -9,7 +9,8 @@ use serde_json::{Map, Value, json};
 use super::{
     rest::{ApiCall, HandlerResult, Target},
     write::{
-        align_apply_with_url, align_with_url, check_has_type_meta, check_kind_matches, patch_kind,
+        check_has_type_meta, check_kind_matches, match_apply_name_to_url, match_name_to_url,
+        patch_kind,
     },
 };
 use crate::{
@@ -49,7 +50,7 @@ impl ApiServer {
             }
             Some(_) => json::parse_patch(call.request.body())?.value,
             None if verb == "update" => {
-                align_with_url(target, self.read_body(call, r, &mut writer)?)?
+                match_name_to_url(target, self.read_body(call, r, &mut writer)?)?
             }
             None => Value::Null,
         };
@@ -109,7 +110,7 @@ impl ApiServer {
         owners.copy_to_object(tracked, &r.api_version(), &mut object);
         schema::restore_times_if_unchanged(live, &mut object);
         writer.tracked = true;
-        Ok(self.update_as(&writer, r, "", object)?.object)
+        Ok(self.update_object(&writer, r, "", object)?.object)
     }
 
     pub(crate) fn scale_paths(&self, r: &Resource) -> ScalePaths {
@@ -145,7 +146,7 @@ fn apply_scale(
         let what = "create manager for existing fields: failed to convert live object";
         return Err(conversion_error(what, &scale, ("", "")));
     }
-    let (placed, misplaced) = align_apply_with_url(target, applied.clone())?;
+    let (placed, misplaced) = match_apply_name_to_url(target, applied.clone())?;
     let force = call.query.is_enabled("force");
     let written = patching::server_side_apply(Some(owned), &placed, manager, force, shape)?;
     let same = misplaced.is_none() && written["spec"] == owned["spec"];

@@ -94,7 +94,7 @@ impl Watch {
         match std::mem::replace(&mut self.start, WatchStart::Done) {
             WatchStart::Done => return,
             WatchStart::Changes => {
-                let since = api.store.watchable_since(&self.resource.id);
+                let since = api.store.oldest_watchable_revision(&self.resource.id);
                 if self.cursor < since {
                     self.expire(since, lines);
                 }

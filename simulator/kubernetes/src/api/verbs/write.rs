@@ -38,15 +38,15 @@ impl ApiServer {
             return Err(ApiError::method_not_allowed());
         }
         let (writer, object) = self.read_object(call, &target.r)?;
-        let object = align_with_url(target, object)?;
-        let written = self.create_as(&writer, &target.r, object)?;
+        let object = match_name_to_url(target, object)?;
+        let written = self.create_object(&writer, &target.r, object)?;
         self.write_response(call, &target.r, 201, written)
     }
 
     pub(crate) fn handle_update(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
         let (writer, object) = self.read_object(call, &target.r)?;
         let name = target.name();
-        let mut object = align_with_url(target, object)?;
+        let mut object = match_name_to_url(target, object)?;
         let live = self.store.get(&target.r.id, target.namespace(), name);
         let exists = live.is_some();
         if let Some(live) = live {
@@ -55,7 +55,7 @@ impl ApiServer {
         if !exists && target.r.rules.created_by_update && target.subresource.is_empty() {
             check_uid(&target.r, &object, "")?;
             metadata::metadata_mut(&mut object).remove("resourceVersion");
-            let written = self.create_as(&writer, &target.r, object)?;
+            let written = self.create_object(&writer, &target.r, object)?;
             return self.write_response(call, &target.r, 201, written);
         }
         if exists
@@ -69,7 +69,7 @@ impl ApiServer {
             return Err(ApiError::invalid(&named, name, &[cause]));
         }
 
-        let written = self.update_as(&writer, &target.r, &target.subresource, object)?;
+        let written = self.update_object(&writer, &target.r, &target.subresource, object)?;
         self.write_response(call, &target.r, 200, written)
     }
 
@@ -90,9 +90,9 @@ impl ApiServer {
         }
         let live = live.ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
         let patched = self.apply_patch(&target.r, kind, &live, &patch.value)?;
-        let patched = align_with_url(target, patched)?;
+        let patched = match_name_to_url(target, patched)?;
         self.check_patched_object(&target.r, &patched)?;
-        let written = self.update_as(&writer, &target.r, &target.subresource, patched)?;
+        let written = self.update_object(&writer, &target.r, &target.subresource, patched)?;
         self.write_response(call, &target.r, 200, written)
     }
 
@@ -123,8 +123,8 @@ impl ApiServer {
         let given = (applied.namespace().to_owned(), applied.name().to_owned());
         check_kind_matches(r, &applied)?;
         let (mut applied, misplaced) = match live {
-            Some(_) => align_apply_with_url(target, applied)?,
-            None => (align_with_url(target, applied)?, None),
+            Some(_) => match_apply_name_to_url(target, applied)?,
+            None => (match_name_to_url(target, applied)?, None),
         };
         check_type_meta(r, &mut applied)?;
         if live.is_none() {
@@ -134,14 +134,14 @@ impl ApiServer {
         retain_writable_fields(r, &target.subresource, &mut applied);
         let force = call.query.is_enabled("force");
         let merged = self
-            .merge_apply_patch(writer, r, &target.subresource, live, &applied, force)
-            .map_err(|error| add_object_to_error(r, (&given.0, &given.1), error))?;
+            .apply_server_side(writer, r, &target.subresource, live, &applied, force)
+            .map_err(|error| prefix_error_with_name(r, (&given.0, &given.1), error))?;
         if let Some(error) = misplaced {
             return Err(error);
         }
         writer.tracked = true;
         if live.is_some() {
-            let written = self.update_as(writer, r, &target.subresource, merged)?;
+            let written = self.update_object(writer, r, &target.subresource, merged)?;
             return self.write_response(call, r, 200, written);
         }
         if !applied.uid().is_empty() {
@@ -151,7 +151,7 @@ impl ApiServer {
             );
             return Err(ApiError::conflict(r, target.name(), why));
         }
-        let written = self.create_as(writer, r, merged)?;
+        let written = self.create_object(writer, r, merged)?;
         self.write_response(call, r, 201, written)
     }
 
@@ -284,7 +284,7 @@ pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()>
 
 /// Sets a missing namespace from the request path. Rejects an object whose name is missing, or whose name or namespace
 /// differs from the path.
-pub(crate) fn align_with_url(target: &Target, mut object: Value) -> ApiResult<Value> {
+pub(crate) fn match_name_to_url(target: &Target, mut object: Value) -> ApiResult<Value> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
         let found = type_name(&object["metadata"]);
         let kind = &target.r.kind;
@@ -318,16 +318,16 @@ pub(crate) fn align_with_url(target: &Target, mut object: Value) -> ApiResult<Va
     Ok(object)
 }
 
-/// Like `align_with_url`, but for a server-side apply to an existing object, so the name is optional. If the name or
+/// Like `match_name_to_url`, but for a server-side apply to an existing object, so the name is optional. If the name or
 /// namespace differs from the path, returns that error inside `Ok`, so that the caller can report conflicts first.
-pub(crate) fn align_apply_with_url(
+pub(crate) fn match_apply_name_to_url(
     target: &Target,
     mut applied: Value,
 ) -> ApiResult<(Value, Option<ApiError>)> {
     if matches!(applied["metadata"], Value::Null | Value::Object(_)) && applied.name().is_empty() {
         metadata::metadata_mut(&mut applied).insert("name".into(), target.name().into());
     }
-    match align_with_url(target, applied.clone()) {
+    match match_name_to_url(target, applied.clone()) {
         Ok(placed) => Ok((placed, None)),
         Err(error) if applied["metadata"].is_object() => Ok((applied, Some(error))),
         Err(error) => Err(error),
@@ -335,7 +335,11 @@ pub(crate) fn align_apply_with_url(
 }
 
 /// Prefixes a server-side apply type error with the namespace and name given in the request body.
-fn add_object_to_error(r: &Resource, (namespace, name): (&str, &str), error: ApiError) -> ApiError {
+fn prefix_error_with_name(
+    r: &Resource,
+    (namespace, name): (&str, &str),
+    error: ApiError,
+) -> ApiError {
     if error.code != 500 {
         return error;
     }
@@ -361,7 +365,7 @@ fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) 
 }
 
 /// Returns the response to a successful binding or eviction.
-pub(super) fn created_status() -> ApiResponse {
+pub(super) fn created_response() -> ApiResponse {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201,
     });

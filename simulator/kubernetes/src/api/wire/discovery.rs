@@ -122,7 +122,7 @@ fn subresources(r: &Resource) -> Vec<Subresource> {
     all
 }
 
-fn add_aliases(r: &Resource, described: &mut Value) {
+fn add_short_names_and_categories(r: &Resource, described: &mut Value) {
     for (field, names) in [("shortNames", &r.short_names), ("categories", &r.categories)] {
         if !names.is_empty() {
             described[field] = json!(names);
@@ -135,7 +135,7 @@ fn describe_resource(r: &Arc<Resource>) -> Vec<Value> {
         "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced,
         "kind": r.kind, "verbs": supported_verbs(r),
     });
-    add_aliases(r, &mut own);
+    add_short_names_and_categories(r, &mut own);
     let subresources = subresources(r).into_iter().map(|(name, [group, version, kind], verbs)| {
         let mut described = json!({
             "name": format!("{}/{name}", r.plural), "singularName": "",
@@ -158,7 +158,7 @@ fn aggregated_resource_entry(r: &Arc<Resource>) -> Value {
         "resource": r.plural, "responseKind": own_kind, "scope": scope,
         "singularResource": r.singular, "verbs": supported_verbs(r),
     });
-    add_aliases(r, &mut described);
+    add_short_names_and_categories(r, &mut described);
     let subresources: Vec<Value> = subresources(r)
         .into_iter()
         .map(|(name, [group, version, kind], verbs)| {

@@ -246,18 +246,19 @@ fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, Protob
         FieldType::Time => decode_time(raw.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%SZ")?,
         FieldType::MicroTime => decode_time(raw.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%S%.6fZ")?,
         FieldType::Quantity => {
-            let inner = byte_fields(raw.expect_bytes(field)?)?;
+            let inner = length_delimited_fields(raw.expect_bytes(field)?)?;
             inner.first().map_or(Value::Null, |text| decode_string(text).into())
         }
         FieldType::IntOrText => decode_int_or_string(raw.expect_bytes(field)?)?,
         FieldType::Json => {
-            let inner = byte_fields(raw.expect_bytes(field)?)?;
+            let inner = length_delimited_fields(raw.expect_bytes(field)?)?;
             let json = inner.first().copied().unwrap_or_default();
             serde_json::from_slice(json).unwrap_or(Value::Null)
         }
-        FieldType::Texts => {
-            byte_fields(raw.expect_bytes(field)?)?.into_iter().map(decode_string).collect()
-        }
+        FieldType::Texts => length_delimited_fields(raw.expect_bytes(field)?)?
+            .into_iter()
+            .map(decode_string)
+            .collect(),
         FieldType::Message(name) => match MESSAGES.get(name) {
             Some(message) => Value::Object(decode_message(message, raw.expect_bytes(field)?)?),
             None => Value::Null,
@@ -270,7 +271,7 @@ fn decode_string(bytes: &[u8]) -> String {
 }
 
 /// Returns the contents of a message's length-delimited fields.
-fn byte_fields(message: &[u8]) -> Result<Vec<&[u8]>, ProtobufError> {
+fn length_delimited_fields(message: &[u8]) -> Result<Vec<&[u8]>, ProtobufError> {
     let found = split_fields(message)?.into_iter().filter_map(|(_, raw)| match raw {
         WireValue::Bytes(bytes) => Some(bytes),
         WireValue::Number(_) => None,

@@ -15,12 +15,12 @@ use crate::{
 pub(crate) struct ServiceTable<S, E> {
     pub(crate) services: BTreeMap<Key, S>,
     pub(crate) slices: BTreeMap<Key, E>,
-    pending: VecDeque<(Timestamp, Key, Update<S, E>)>,
+    pending: VecDeque<(Timestamp, Key, EntryUpdate<S, E>)>,
 }
 
 /// The new entry, or `None` to remove it.
 #[derive(Debug)]
-enum Update<S, E> {
+enum EntryUpdate<S, E> {
     Service(Option<S>),
     Slice(Option<E>),
 }
@@ -42,9 +42,9 @@ impl<S, E> ServiceTable<S, E> {
     ) {
         let object = (!change.deleted).then_some(&*change.object);
         let update = if change.is_for_resource(&SERVICES) {
-            Update::Service(object.and_then(parse_service))
+            EntryUpdate::Service(object.and_then(parse_service))
         } else {
-            Update::Slice(object.and_then(parse_slice))
+            EntryUpdate::Slice(object.and_then(parse_slice))
         };
         self.pending.push_back((at, Key::from_object(&change.object), update));
     }
@@ -53,10 +53,10 @@ impl<S, E> ServiceTable<S, E> {
         let due = self.pending.iter().take_while(|(at, ..)| *at <= now).count();
         for (_, key, update) in self.pending.drain(..due) {
             match update {
-                Update::Service(Some(service)) => drop(self.services.insert(key, service)),
-                Update::Service(None) => drop(self.services.remove(&key)),
-                Update::Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
-                Update::Slice(None) => drop(self.slices.remove(&key)),
+                EntryUpdate::Service(Some(service)) => drop(self.services.insert(key, service)),
+                EntryUpdate::Service(None) => drop(self.services.remove(&key)),
+                EntryUpdate::Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
+                EntryUpdate::Slice(None) => drop(self.slices.remove(&key)),
             }
         }
     }

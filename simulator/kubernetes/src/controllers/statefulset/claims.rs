@@ -31,7 +31,7 @@ impl RetentionPolicy {
 }
 
 /// Whether the PVC is owned by an earlier pod of the same name and will be garbage collected.
-pub(super) fn is_stale(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
+pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
     has_stale_owner(claim, POD_KIND, pod_name, pod_uid)
 }
 
@@ -46,7 +46,7 @@ pub(super) fn corrected_owners(
 ) -> Option<Vec<Value>> {
     let retention = RetentionPolicy::from_set(set);
     if has_stale_owner(claim, STATEFUL_SET_KIND, set.name(), set.uid())
-        || is_stale(claim, pod_name, pod_uid)
+        || is_owned_by_earlier_pod(claim, pod_name, pod_uid)
     {
         return None;
     }
@@ -159,9 +159,9 @@ mod tests {
             "apiVersion": "v1", "kind": "Pod", "name": "demo-1", "uid": "old", "controller": true,
         }]);
         let claim = claim(earlier);
-        assert!(is_stale(&claim, "demo-1", ""));
-        assert!(is_stale(&claim, "demo-1", "pod-uid"));
-        assert!(!is_stale(&claim, "demo-1", "old"));
+        assert!(is_owned_by_earlier_pod(&claim, "demo-1", ""));
+        assert!(is_owned_by_earlier_pod(&claim, "demo-1", "pod-uid"));
+        assert!(!is_owned_by_earlier_pod(&claim, "demo-1", "old"));
         assert_eq!(corrected_owner_uids(&set("Delete", "Delete"), &claim, true), None);
     }
 

@@ -52,21 +52,21 @@ pub(super) fn build_pod(set: &Value, template: &Value, revision: &str, ordinal: 
         .insert(REVISION_LABEL.into(), revision.into());
     pod["spec"]["hostname"] = name.into();
     pod["spec"]["subdomain"] = set["spec"]["serviceName"].clone();
-    set_storage(set, &mut pod, ordinal);
+    set_claim_volumes(set, &mut pod, ordinal);
     pod
 }
 
 /// Whether an existing pod has the name label and the volumes that its ordinal requires.
 pub(super) fn identity_matches(set: &Value, pod: &Value, ordinal: i64) -> bool {
-    pod.label(POD_NAME_LABEL) == Some(pod.name()) && storage_matches(set, pod, ordinal)
+    pod.label(POD_NAME_LABEL) == Some(pod.name()) && claim_volumes_match(set, pod, ordinal)
 }
 
 /// Resets the identity labels and volumes of an existing pod to match its ordinal.
 pub(super) fn repair_identity(set: &Value, pod: &mut Value, ordinal: i64) {
     let name = pod.name().to_owned();
     set_identity_labels(pod, &name, ordinal);
-    if !storage_matches(set, pod, ordinal) {
-        set_storage(set, pod, ordinal);
+    if !claim_volumes_match(set, pod, ordinal) {
+        set_claim_volumes(set, pod, ordinal);
     }
 }
 
@@ -107,7 +107,7 @@ fn claim_volumes(set: &Value, ordinal: i64) -> Vec<Value> {
         .collect()
 }
 
-fn set_storage(set: &Value, pod: &mut Value, ordinal: i64) {
+fn set_claim_volumes(set: &Value, pod: &mut Value, ordinal: i64) {
     let mut volumes = claim_volumes(set, ordinal);
     let taken: Vec<Value> = volumes.iter().map(|volume| volume["name"].clone()).collect();
     let existing = pod.items("/spec/volumes").iter();
@@ -120,7 +120,7 @@ fn set_storage(set: &Value, pod: &mut Value, ordinal: i64) {
     }
 }
 
-fn storage_matches(set: &Value, pod: &Value, ordinal: i64) -> bool {
+fn claim_volumes_match(set: &Value, pod: &Value, ordinal: i64) -> bool {
     claim_volumes(set, ordinal).iter().all(|expected| {
         pod.items("/spec/volumes").iter().any(|volume| {
             volume["name"] == expected["name"]

@@ -63,7 +63,7 @@ impl Controller for StatefulSets {
         let Some(set) = cluster.get(&STATEFUL_SETS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
-        let pods = claim_pods(cluster, &set)?;
+        let pods = adopt_and_release_pods(cluster, &set)?;
         sync_stateful_set(cluster, &set, &pods)
     }
 }
@@ -78,7 +78,10 @@ fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<Key> {
 }
 
 /// Returns the set's pods, after adopting matching orphans and releasing pods that no longer match.
-fn claim_pods(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<Value>>> {
+fn adopt_and_release_pods(
+    cluster: &mut ControllerClient,
+    set: &Value,
+) -> ApiResult<Vec<Arc<Value>>> {
     let mut own = Vec::new();
     for pod in cluster.list(&PODS, Some(set.namespace())) {
         let owner = pod.controller_uid();
@@ -128,11 +131,11 @@ fn sync_stateful_set(
     update_status(cluster, &state, replaced)?;
     let used: BTreeSet<&str> = pods.iter().map(|pod| identity::pod_revision(pod)).collect();
     outcome.and(revisions::truncate_history(cluster, set, &state.revisions, &used))?;
-    Ok(next_requeue(&state.spec, pods, cluster.now()))
+    Ok(min_ready_requeue(&state.spec, pods, cluster.now()))
 }
 
 /// Returns a requeue after `minReadySeconds` if that field is set and the available pods do not number `replicas`.
-fn next_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
+fn min_ready_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
     let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
     if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {
         Requeue::At(now + SignedDuration::from_secs(spec.min_ready))
@@ -152,7 +155,7 @@ fn stale_claim_ordinals(cluster: &ControllerClient, state: &SyncContext) -> BTre
             let name = identity::pod_name(set, *ordinal);
             existing_claims(cluster, set, *ordinal)
                 .iter()
-                .any(|claim| claims::is_stale(claim, &name, ""))
+                .any(|claim| claims::is_owned_by_earlier_pod(claim, &name, ""))
         })
         .collect()
 }

@@ -19,7 +19,7 @@ use crate::controllers::{object::Meta, pods};
 
 /// The maximum number of pods created for one set. Kubernetes has no such limit, but simulated pods share the memory of
 /// one process. A larger set never gets all its replicas.
-const MAX_PODS: i64 = 256;
+const MAX_PODS_PER_SET: i64 = 256;
 
 /// The StatefulSet fields that planning needs, parsed once per reconcile.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl StatefulSetSpec {
 
     /// The ordinals for which the controller creates pods.
     pub(super) fn ordinals(&self) -> Range<i64> {
-        self.start..self.start + self.replicas.min(MAX_PODS)
+        self.start..self.start + self.replicas.min(MAX_PODS_PER_SET)
     }
 
     pub(super) fn contains_ordinal(&self, ordinal: i64) -> bool {
@@ -114,11 +114,11 @@ pub(super) fn plan(
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_replicas(spec, pods, stale, now, &mut steps) == Progress::Wait {
+    if plan_replicas(spec, pods, stale, now, &mut steps) == OrderedProgress::Wait {
         return steps;
     }
     steps.extend(pods.condemned.iter().map(|(ordinal, _)| Step::RetainClaims(*ordinal)));
-    if plan_scale_down(spec, pods, now, &mut steps) == Progress::Wait {
+    if plan_scale_down(spec, pods, now, &mut steps) == OrderedProgress::Wait {
         return steps;
     }
     if spec.rolling {
@@ -129,7 +129,7 @@ pub(super) fn plan(
 
 /// Whether an `OrderedReady` set may proceed to its next pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
+enum OrderedProgress {
     Go,
     Wait,
 }
@@ -140,21 +140,21 @@ fn plan_replicas(
     stale: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> Progress {
+) -> OrderedProgress {
     for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale.contains(&ordinal) => Progress::Wait,
+            None if stale.contains(&ordinal) => OrderedProgress::Wait,
             None => {
                 steps.push(Step::Create(ordinal));
-                Progress::Wait
+                OrderedProgress::Wait
             }
             Some(pod) => plan_replica(spec, ordinal, pod, now, steps),
         };
-        if flow == Progress::Wait && spec.ordered {
-            return Progress::Wait;
+        if flow == OrderedProgress::Wait && spec.ordered {
+            return OrderedProgress::Wait;
         }
     }
-    Progress::Go
+    OrderedProgress::Go
 }
 
 fn plan_replica(
@@ -163,21 +163,21 @@ fn plan_replica(
     pod: &Value,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> Progress {
+) -> OrderedProgress {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
             steps.push(Step::Delete(pod.name().to_owned()));
         }
-        return Progress::Wait;
+        return OrderedProgress::Wait;
     }
     if pods::phase(pod) == "Pending" {
         steps.push(Step::EnsureClaims(ordinal));
     }
     if spec.ordered && is_unavailable(pod, spec, now) {
-        return Progress::Wait;
+        return OrderedProgress::Wait;
     }
     steps.push(Step::Repair(ordinal));
-    Progress::Go
+    OrderedProgress::Go
 }
 
 fn plan_scale_down(
@@ -185,12 +185,12 @@ fn plan_scale_down(
     pods: &StatefulSetPods,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> Progress {
+) -> OrderedProgress {
     let first_unavailable = first_unavailable(spec, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
             if spec.ordered {
-                return Progress::Wait;
+                return OrderedProgress::Wait;
             }
             continue;
         }
@@ -198,14 +198,14 @@ fn plan_scale_down(
             pods::is_running_and_ready(pod) && pods::is_available(pod, spec.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
         if spec.ordered && blocks {
-            return Progress::Wait;
+            return OrderedProgress::Wait;
         }
         steps.push(Step::Delete(pod.name().to_owned()));
         if spec.ordered {
-            return Progress::Wait;
+            return OrderedProgress::Wait;
         }
     }
-    Progress::Go
+    OrderedProgress::Go
 }
 
 fn first_unavailable<'a>(
@@ -330,7 +330,7 @@ mod tests {
 
     #[test]
     fn a_huge_set_gets_a_limited_number_of_pods() {
-        let expected: Vec<_> = (0..MAX_PODS).map(Step::Create).collect();
+        let expected: Vec<_> = (0..MAX_PODS_PER_SET).map(Step::Create).collect();
         assert_eq!(steps(&set(2_000_000_000, "Parallel"), &[]), expected);
     }
 

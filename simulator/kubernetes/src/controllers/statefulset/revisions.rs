@@ -28,7 +28,7 @@ pub(super) struct RevisionHistory {
 
 /// Finds a set's current and update revisions, creating the update revision if it is missing.
 pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<RevisionHistory> {
-    let mut all = claim_revisions(cluster, set)?;
+    let mut all = adopt_and_list_revisions(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
     let data = revision_data(set);
     let next = all.last().map_or(1, |last| revision_number(last) + 1);
@@ -81,7 +81,10 @@ pub(super) fn truncate_history(
     Ok(())
 }
 
-fn claim_revisions(cluster: &mut ControllerClient, set: &Value) -> ApiResult<Vec<Arc<Value>>> {
+fn adopt_and_list_revisions(
+    cluster: &mut ControllerClient,
+    set: &Value,
+) -> ApiResult<Vec<Arc<Value>>> {
     let mut found = Vec::new();
     for revision in cluster.list(&CONTROLLER_REVISIONS, Some(set.namespace())) {
         match revision.controller() {

@@ -107,14 +107,14 @@ impl FieldSet {
 
     /// Returns this set plus every struct field that has a descendant in the set. Removing the result from an object
     /// then removes such a field entirely, instead of leaving it empty.
-    pub(super) fn with_named_fields(&self, node: &TypeNode) -> Self {
+    pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {
                 PathElement::Field(name) => (node.field(name), node.declares_field(name)),
                 PathElement::Key(_) => (Some(node.item()), false),
                 PathElement::Value(_) | PathElement::Index(_) => (None, false),
             };
-            let mut child = below.map_or_else(|| child.clone(), |it| child.with_named_fields(it));
+            let mut child = below.map_or_else(|| child.clone(), |it| child.with_parent_fields(it));
             child.member |= named && !child.children.is_empty();
             (element.clone(), child)
         });

@@ -26,19 +26,19 @@ pub(super) fn prune(
         // Fast path: an operator usually applies the same fields repeatedly.
         return merged.clone();
     }
-    let previous = previous.with_named_fields(node);
-    let everything = owned_fields(merged, node).with_named_fields(node);
+    let previous = previous.with_parent_fields(node);
+    let everything = owned_fields(merged, node).with_parent_fields(node);
     let claimed = managers
         .values()
         .fold(FieldSet::default(), |all, entry| all.union(&entry.set))
-        .with_named_fields(node);
+        .with_parent_fields(node);
 
     // Removing a field also removes nested fields that other managers own. So each removal starts again from the merged
     // object, until the set names exactly the fields to remove.
     let cut = remove(merged, &previous, node);
-    let left = owned_fields(&cut, node).with_named_fields(node);
+    let left = owned_fields(&cut, node).with_parent_fields(node);
     let with_claimed = remove(merged, &everything.difference(&left.union(&claimed)), node);
-    let left = owned_fields(&with_claimed, node).with_named_fields(node);
+    let left = owned_fields(&with_claimed, node).with_parent_fields(node);
     let gone = everything.difference(&left).intersection(&previous);
     remove(merged, &gone, node)
 }

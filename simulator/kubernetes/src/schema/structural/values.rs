@@ -20,13 +20,13 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
 
 /// The result of validating one value.
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct CheckResults {
     errors: Vec<FieldError>,
     /// The number of checks that passed. If all `anyOf` or `oneOf` branches fail, the one that passed most is reported.
     passed: usize,
 }
 
-impl Outcome {
+impl CheckResults {
     fn add_check(&mut self, error: Option<FieldError>) {
         match error {
             Some(error) => self.errors.push(error),
@@ -46,8 +46,8 @@ fn validate_value(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-) -> Outcome {
-    let mut outcome = validate_strictly(value, old, schema, path);
+) -> CheckResults {
+    let mut outcome = validate_without_ratcheting(value, old, schema, path);
     if old == Some(value) {
         outcome.errors.clear();
     }
@@ -55,13 +55,13 @@ fn validate_value(
 }
 
 /// Validates `value` and reports its errors even if it equals `old`. Errors in unchanged children are still ignored.
-fn validate_strictly(
+fn validate_without_ratcheting(
     value: &Value,
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-) -> Outcome {
-    let mut outcome = Outcome::default();
+) -> CheckResults {
+    let mut outcome = CheckResults::default();
     outcome.add_check(check_type(value, schema, path));
     if value.is_null() {
         outcome.add_check(schema.limits.check_enum(value, path));
@@ -125,7 +125,7 @@ fn check_fields(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut Outcome,
+    outcome: &mut CheckResults,
 ) {
     schema.limits.check_property_count(fields.len() as u64, path, outcome);
     for (name, value) in fields {
@@ -146,23 +146,23 @@ fn check_combinators(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut Outcome,
+    outcome: &mut CheckResults,
 ) {
     let violation = |what: String| {
         // These errors carry the field path only in their message.
         let detail = format!("{:?} must {what}", path.as_str());
         FieldError::new(&FieldPath::root(), ErrorKind::Invalid, "", detail)
     };
-    let check = |schema: &Schema| validate_strictly(value, old, schema, path);
+    let check = |schema: &Schema| validate_without_ratcheting(value, old, schema, path);
     if !schema.any_of.is_empty() {
-        let outcomes: Vec<Outcome> = schema.any_of.iter().map(check).collect();
+        let outcomes: Vec<CheckResults> = schema.any_of.iter().map(check).collect();
         if !outcomes.iter().any(|outcome| outcome.errors.is_empty()) {
             outcome.errors.push(violation("validate at least one schema (anyOf)".into()));
-            outcome.merge(closest_match(outcomes));
+            outcome.merge(closest_matching_branch(outcomes));
         }
     }
     if !schema.one_of.is_empty() {
-        let outcomes: Vec<Outcome> = schema.one_of.iter().map(check).collect();
+        let outcomes: Vec<CheckResults> = schema.one_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let found = match valid {
             1 => None,
@@ -173,12 +173,12 @@ fn check_combinators(
             let what = format!("validate one and only one schema (oneOf). {found}");
             outcome.errors.push(violation(what));
             if valid == 0 {
-                outcome.merge(closest_match(outcomes));
+                outcome.merge(closest_matching_branch(outcomes));
             }
         }
     }
     if !schema.all_of.is_empty() {
-        let outcomes: Vec<Outcome> = schema.all_of.iter().map(check).collect();
+        let outcomes: Vec<CheckResults> = schema.all_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let all = outcomes.len();
         outcomes.into_iter().for_each(|other| outcome.merge(other));
@@ -193,7 +193,7 @@ fn check_combinators(
 }
 
 /// Returns the outcome that passed the most checks. A tie goes to the first.
-fn closest_match(outcomes: Vec<Outcome>) -> Outcome {
+fn closest_matching_branch(outcomes: Vec<CheckResults>) -> CheckResults {
     let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
     best.unwrap_or_default()
 }

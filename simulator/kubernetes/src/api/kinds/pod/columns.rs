@@ -25,7 +25,7 @@ pub(super) const COLUMNS: &[TableColumn] = &[
     ("Readiness Gates", 1),
 ];
 
-pub(super) fn cells(now: Timestamp, pod: &Value) -> Vec<Value> {
+pub(super) fn table_cells(now: Timestamp, pod: &Value) -> Vec<Value> {
     let (spec, status) = (&pod["spec"], &pod["status"]);
     let total = array_items(&spec["containers"]).count();
     let ready = array_items(&status["containerStatuses"])
@@ -146,7 +146,7 @@ mod tests {
         pod["metadata"]["name"] = "demo-0".into();
         pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z".into();
         pod["spec"]["containers"] = json!([{"name": "etcd"}]);
-        cells("2026-01-01T00:05:00Z".parse().unwrap(), &pod)[1..5].to_vec()
+        table_cells("2026-01-01T00:05:00Z".parse().unwrap(), &pod)[1..5].to_vec()
     }
 
     #[test]

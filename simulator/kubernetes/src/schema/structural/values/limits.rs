@@ -4,19 +4,19 @@
 
 use serde_json::{Number, Value};
 
-use super::Outcome;
+use super::CheckResults;
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
     schema::{Bound, ValueConstraints},
 };
 
-fn invalid_error(path: &FieldPath, value: impl Into<Value>, what: &str) -> FieldError {
+fn invalid_value_error(path: &FieldPath, value: impl Into<Value>, what: &str) -> FieldError {
     let detail = format!("{} in body should {what}", path.as_str());
     FieldError::new(path, ErrorKind::Invalid, value, detail)
 }
 
 impl ValueConstraints {
-    pub(super) fn check_string(&self, text: &str, path: &FieldPath, outcome: &mut Outcome) {
+    pub(super) fn check_string(&self, text: &str, path: &FieldPath, outcome: &mut CheckResults) {
         outcome.add_check(self.check_length_and_pattern(text, path));
         if let Some(format) = self.format {
             let error = || {
@@ -36,15 +36,21 @@ impl ValueConstraints {
             return Some(FieldError::new(path, ErrorKind::TooLong, Value::Null, detail));
         }
         if let Some(min) = self.min_length.filter(|min| length < *min) {
-            return Some(invalid_error(path, text, &format!("be at least {min} chars long")));
+            return Some(invalid_value_error(path, text, &format!("be at least {min} chars long")));
         }
         let pattern = self.pattern.as_ref()?;
-        (!pattern.is_match(text)).then(|| invalid_error(path, text, &format!("match '{pattern}'")))
+        (!pattern.is_match(text))
+            .then(|| invalid_value_error(path, text, &format!("match '{pattern}'")))
     }
 
-    pub(super) fn check_number(&self, number: &Number, path: &FieldPath, outcome: &mut Outcome) {
+    pub(super) fn check_number(
+        &self,
+        number: &Number,
+        path: &FieldPath,
+        outcome: &mut CheckResults,
+    ) {
         let value = number.as_f64().unwrap_or(f64::NAN);
-        let error = |what: String| invalid_error(path, Value::Number(number.clone()), &what);
+        let error = |what: String| invalid_value_error(path, Value::Number(number.clone()), &what);
         if let Some(factor) = self.multiple_of {
             let off = (value / factor).fract() != 0.0;
             outcome.add_check(off.then(|| error(format!("be a multiple of {factor}"))));
@@ -75,9 +81,9 @@ impl ValueConstraints {
         Some(FieldError::new(path, ErrorKind::NotSupported, value.clone(), detail))
     }
 
-    pub(super) fn check_item_count(&self, size: u64, path: &FieldPath, outcome: &mut Outcome) {
+    pub(super) fn check_item_count(&self, size: u64, path: &FieldPath, outcome: &mut CheckResults) {
         if let Some(min) = self.min_items {
-            let error = || invalid_error(path, size, &format!("have at least {min} items"));
+            let error = || invalid_value_error(path, size, &format!("have at least {min} items"));
             outcome.add_check((size < min).then(error));
         }
         if let Some(max) = self.max_items {
@@ -85,9 +91,15 @@ impl ValueConstraints {
         }
     }
 
-    pub(super) fn check_property_count(&self, size: u64, path: &FieldPath, outcome: &mut Outcome) {
+    pub(super) fn check_property_count(
+        &self,
+        size: u64,
+        path: &FieldPath,
+        outcome: &mut CheckResults,
+    ) {
         if let Some(min) = self.min_properties {
-            let error = || invalid_error(path, size, &format!("have at least {min} properties"));
+            let error =
+                || invalid_value_error(path, size, &format!("have at least {min} properties"));
             outcome.add_check((size < min).then(error));
         }
         if let Some(max) = self.max_properties {
