@@ -13,8 +13,8 @@ use crate::{
     safety::BrokenRule,
     steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
     world::{
-        Claim, Data, File, KubeSlot, MemberState, Pod, RemainingBudget, Role, StatefulSetState,
-        Template, Told, Whom, World, ordinals,
+        Claim, Data, File, OrdinalObjects, MemberState, Pod, RemainingBudget, Role, StatefulSetState,
+        Template, Published, RecordedMember, World, ordinals,
     },
 };
 
@@ -22,7 +22,7 @@ use crate::{
 const MAX_RUN_STEPS: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Schedule {
+enum StepPriority {
     /// etcd and Kubernetes take all their steps before the next reconcile pass.
     World,
     /// Before each step of etcd or Kubernetes, the operator reconciles until a pass changes nothing.
@@ -39,12 +39,12 @@ pub struct ConvergenceFailure {
 
 /// Checks convergence and remembers, for each schedule, the states that are known to converge.
 pub struct ConvergenceChecker {
-    by_schedule: [(Schedule, FingerprintSet); 2],
+    by_schedule: [(StepPriority, FingerprintSet); 2],
 }
 
 impl ConvergenceChecker {
     pub fn new() -> Self {
-        let schedules = [Schedule::World, Schedule::Operator];
+        let schedules = [StepPriority::World, StepPriority::Operator];
         Self { by_schedule: schedules.map(|schedule| (schedule, FingerprintSet::new())) }
     }
 
@@ -115,7 +115,7 @@ fn without_faults(world: &World) -> World {
 
 fn next_step(
     world: &World,
-    schedule: Schedule,
+    schedule: StepPriority,
     decisions: &mut DecisionCache<'_>,
 ) -> Option<(Step, StepResult)> {
     let mut reconcile = |age| {
@@ -123,8 +123,8 @@ fn next_step(
         Some((Step::Pass(pass), run_pass(world, pass, decisions)?))
     };
     let next_enabled = match schedule {
-        Schedule::World => next_environment_step(world).or_else(|| reconcile(StateAge::Settled)),
-        Schedule::Operator => reconcile(StateAge::Settled).or_else(|| next_environment_step(world)),
+        StepPriority::World => next_environment_step(world).or_else(|| reconcile(StateAge::Settled)),
+        StepPriority::Operator => reconcile(StateAge::Settled).or_else(|| next_environment_step(world)),
     };
     // Timeouts expire only when no other step is enabled.
     next_enabled.or_else(|| reconcile(StateAge::Old))
@@ -155,24 +155,24 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
             && world.kube.set == Some(set)
             && ordinals().all(|slot| {
                 let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
-                if slot < size { is_healthy_voter(member, seen) } else { is_vacant(member, seen) }
+                if slot < size { is_healthy_voter(member, seen) } else { is_ordinal_unused(member, seen) }
             })
     };
     matches_spec && decisions.decision_for(&view).settled
 }
 
-fn is_healthy_voter(member: &MemberState, seen: &KubeSlot) -> bool {
-    *member == MemberState { role: Role::Voter, told: Told::All, data: Data::Here }
+fn is_healthy_voter(member: &MemberState, seen: &OrdinalObjects) -> bool {
+    *member == MemberState { role: Role::Voter, published: Published::All, data: Data::Here }
         && (seen.pod, seen.template) == (Pod::Running, Template::Good)
         && (seen.claim, seen.file) == (Claim::Bound, File::Started)
-        && seen.record.whom == Whom::Present
+        && seen.record.member_ref == RecordedMember::Present
         && !seen.record.learner
 }
 
-fn is_vacant(member: &MemberState, seen: &KubeSlot) -> bool {
+fn is_ordinal_unused(member: &MemberState, seen: &OrdinalObjects) -> bool {
     member.role == Role::None
         && (seen.pod, seen.claim, seen.file) == (Pod::None, Claim::None, File::None)
-        && seen.record.whom == Whom::Nobody
+        && seen.record.member_ref == RecordedMember::Nobody
 }
 
 fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::world::{Claim, Data, File, Pod, Role, Template, Told, Volume, Whom, World, ordinals};
+use crate::world::{Claim, Data, File, Pod, Role, Template, Published, Volume, RecordedMember, World, ordinals};
 
 impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -14,14 +14,14 @@ impl fmt::Display for World {
             write!(f, ", leader {leader}")?;
         }
         for slot in ordinals() {
-            self.write_slot(f, slot)?;
+            self.fmt_ordinal(f, slot)?;
         }
         Ok(())
     }
 }
 
 impl World {
-    fn write_slot(&self, f: &mut fmt::Formatter<'_>, slot: usize) -> fmt::Result {
+    fn fmt_ordinal(&self, f: &mut fmt::Formatter<'_>, slot: usize) -> fmt::Result {
         let (member, seen) = (&self.members[slot], &self.kube.slots[slot]);
         let labels = [
             match member.role {
@@ -29,9 +29,9 @@ impl World {
                 Role::Learner => "learner",
                 Role::Voter => "voter",
             },
-            match (member.role, member.told) {
-                (Role::None, _) | (_, Told::All) => "",
-                (_, Told::Nothing | Told::Name) => "not started",
+            match (member.role, member.published) {
+                (Role::None, _) | (_, Published::All) => "",
+                (_, Published::Nothing | Published::Name) => "not started",
             },
             match member.data {
                 Data::Never | Data::Here => "",
@@ -42,8 +42,8 @@ impl World {
                 Pod::Pending => "pod pending",
                 Pod::Running => "running",
                 Pod::Crashed => "crashed",
-                Pod::SaidNoData => "exited with an empty data directory",
-                Pod::SaidNoFile => "exited without a config file",
+                Pod::ExitedNoData => "exited with an empty data directory",
+                Pod::ExitedNoConfig => "exited without a config file",
                 Pod::Ending => "pod terminating",
             },
             match (seen.pod, seen.template) {
@@ -63,11 +63,11 @@ impl World {
                 File::Started => "configured without peers",
                 File::Earlier => "configured for a removed member",
             },
-            match (seen.record.whom, seen.record.volume) {
-                (Whom::Present, Volume::Other) => "in status with another volume",
-                (Whom::Present, _) => "in status",
-                (Whom::Earlier, _) => "removed member in status",
-                (Whom::Nobody, _) => "",
+            match (seen.record.member_ref, seen.record.volume) {
+                (RecordedMember::Present, Volume::Other) => "in status with another volume",
+                (RecordedMember::Present, _) => "in status",
+                (RecordedMember::Earlier, _) => "removed member in status",
+                (RecordedMember::Nobody, _) => "",
             },
         ];
         let labels: Vec<&str> = labels.into_iter().filter(|label| !label.is_empty()).collect();

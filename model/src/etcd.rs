@@ -9,8 +9,8 @@ use crate::{
     quorum::quorum,
     safety::BrokenRule,
     world::{
-        Claim, Data, File, KubeSlot, MemberState, MembershipChange, Pod, Role, Template, Told,
-        Volume, Whom, World, ordinal_to_u8, ordinals,
+        Claim, Data, File, OrdinalObjects, MemberState, MembershipChange, Pod, Role, Template, Published,
+        Volume, RecordedMember, World, ordinal_to_u8, ordinals,
     },
 };
 
@@ -43,7 +43,7 @@ impl World {
     }
 
     /// Applies the immediate effects of a member starting or stopping: the cluster bootstraps, or loses its leader.
-    pub fn apply_quorum_effects(&mut self) {
+    pub fn bootstrap_or_drop_leader(&mut self) {
         if !self.formed {
             self.try_bootstrap();
         }
@@ -66,7 +66,7 @@ impl World {
         }
         for slot in initial().collect::<Vec<_>>() {
             let data = if self.is_running(slot) { Data::Here } else { Data::Never };
-            self.members[slot] = MemberState { role: Role::Voter, told: Told::Name, data };
+            self.members[slot] = MemberState { role: Role::Voter, published: Published::Name, data };
         }
         self.formed = true;
     }
@@ -117,7 +117,7 @@ impl World {
             }
             MembershipChange::Remove(slot) => self.remove_member(usize::from(slot)),
         }
-        self.apply_quorum_effects();
+        self.bootstrap_or_drop_leader();
     }
 
     /// Removes the member at `slot` and stops it. Marks its status entry and configuration file as a removed member's.
@@ -141,14 +141,14 @@ impl World {
     pub fn start_container(&self, slot: usize) -> Option<Result<Self, BrokenRule>> {
         let seen = self.kube.slots[slot];
         let waits =
-            matches!(seen.pod, Pod::Pending | Pod::Crashed | Pod::SaidNoData | Pod::SaidNoFile);
+            matches!(seen.pod, Pod::Pending | Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig);
         let mountable =
             seen.claim == Claim::Bound || (seen.claim == Claim::Going && seen.pod != Pod::Pending);
         if !waits || !mountable || seen.template == Template::Bad {
             return None;
         }
         let mut world = *self;
-        let pod = self.start_outcome(slot)?;
+        let pod = self.pod_after_start(slot)?;
         if pod == seen.pod {
             return None;
         }
@@ -156,32 +156,32 @@ impl World {
         if pod == Pod::Running && self.members[slot].role != Role::None {
             let member = &mut world.members[slot];
             // If an initial member never published itself, its peers cannot know that it had data.
-            let voted = member.role == Role::Voter && member.told != Told::Name;
+            let voted = member.role == Role::Voter && member.published != Published::Name;
             if voted && member.data == Data::Lost {
                 return Some(Err(BrokenRule::Forgotten(ordinal_to_u8(slot))));
             }
             member.data = Data::Here;
         }
-        world.apply_quorum_effects();
+        world.bootstrap_or_drop_leader();
         Some(Ok(world))
     }
 
     /// Returns the pod's state after its container starts, or `None` if etcd keeps retrying to join.
-    fn start_outcome(&self, slot: usize) -> Option<Pod> {
+    fn pod_after_start(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
         let has_running_peer = ordinals().any(|other| {
             other != slot && self.members[other].role != Role::None && self.is_running(other)
         });
         Some(match self.kube.slots[slot].file {
-            File::None => Pod::SaidNoFile,
+            File::None => Pod::ExitedNoConfig,
             File::New if !self.formed => Pod::Running,
             _ if member.role == Role::None => Pod::Crashed,
             // The configured member ID is not in the membership that its peers report.
-            File::Earlier => Pod::SaidNoData,
+            File::Earlier => Pod::ExitedNoData,
             _ if member.data == Data::Here => Pod::Running,
-            File::Started => Pod::SaidNoData,
+            File::Started => Pod::ExitedNoData,
             // etcd exits with "has already been bootstrapped" or "no match found".
-            File::New | File::Join if member.told == Told::All => Pod::SaidNoData,
+            File::New | File::Join if member.published == Published::All => Pod::ExitedNoData,
             File::New => Pod::Running,
             File::Join if has_running_peer => Pod::Running,
             File::Join => return None,
@@ -191,9 +191,9 @@ impl World {
     /// Step: a running member publishes its client URLs to the cluster.
     pub fn publish_client_urls(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
-        let is_due = member.role != Role::None && member.told != Told::All;
+        let is_due = member.role != Role::None && member.published != Published::All;
         let can_publish = self.is_running(slot) && self.has_leader();
-        self.step_if(is_due && can_publish, |world| world.members[slot].told = Told::All)
+        self.step_if(is_due && can_publish, |world| world.members[slot].published = Published::All)
     }
 
     /// Step: a running voter is elected leader.
@@ -208,7 +208,7 @@ impl World {
         self.step_if(self.members[slot].data == Data::Here, |world| {
             world.members[slot].lose_data();
             world.stop_container(slot);
-            world.apply_quorum_effects();
+            world.bootstrap_or_drop_leader();
         })
     }
 
@@ -242,9 +242,9 @@ impl MemberState {
     }
 }
 
-fn mark_member_removed(seen: &mut KubeSlot) {
-    if seen.record.whom == Whom::Present {
-        seen.record.whom = Whom::Earlier;
+fn mark_member_removed(seen: &mut OrdinalObjects) {
+    if seen.record.member_ref == RecordedMember::Present {
+        seen.record.member_ref = RecordedMember::Earlier;
         seen.record.volume = Volume::None;
     }
     if seen.file != File::None {

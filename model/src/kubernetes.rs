@@ -41,7 +41,7 @@ impl World {
         let is_active = !matches!(self.kube.slots[slot].pod, Pod::None | Pod::Ending);
         self.step_if(is_active, |world| {
             world.kube.slots[slot].pod = Pod::Ending;
-            world.apply_quorum_effects();
+            world.bootstrap_or_drop_leader();
         })
     }
 
@@ -84,7 +84,7 @@ impl World {
     pub fn crash_container(&self, slot: usize) -> Option<Self> {
         self.step_if(self.is_running(slot), |world| {
             world.stop_container(slot);
-            world.apply_quorum_effects();
+            world.bootstrap_or_drop_leader();
         })
     }
 

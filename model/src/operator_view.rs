@@ -71,10 +71,10 @@ impl OperatorView {
         let (mut low, mut high) = (BitWriter::new(), BitWriter::new());
         for slot in ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };
-            packed::pack_kube_slot(writer, &self.kube.slots[slot]);
+            packed::pack_objects(writer, &self.kube.slots[slot]);
             // The operator cannot observe whether a member has its data.
             writer.write_bits(self.members[slot].role.number(), 2);
-            writer.write_bits(self.members[slot].told.number(), 2);
+            writer.write_bits(self.members[slot].published.number(), 2);
             writer.write_bits(u64::from(self.answers[slot]), 1);
         }
         packed::pack_kube_state(&mut high, &self.kube);

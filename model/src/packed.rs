@@ -3,9 +3,9 @@
 //! Invariants: packing is lossless, so two states are equal exactly when their packed forms are.
 
 use crate::world::{
-    Claim, Data, File, KubeSlot, KubeState, MAX_MEMBERS, MemberState, MembershipChange, Pod,
-    RemainingBudget, Role, StaleCache, StatefulSetState, StatusRecord, Template, Told, Volume,
-    Whom, World, ordinals,
+    Claim, Data, File, OrdinalObjects, KubeState, MAX_MEMBERS, MemberState, MembershipChange, Pod,
+    RemainingBudget, Role, StaleCache, StatefulSetState, StatusRecord, Template, Published, Volume,
+    RecordedMember, World, ordinals,
 };
 
 /// A bit-packed [`World`]: one word per ordinal and one for the cluster-wide state.
@@ -61,9 +61,9 @@ impl PackedWorld {
         for slot in ordinals() {
             let mut writer = BitWriter::new();
             pack_member(&mut writer, &world.members[slot]);
-            pack_kube_slot(&mut writer, &world.kube.slots[slot]);
+            pack_objects(&mut writer, &world.kube.slots[slot]);
             if let Some(cache) = &world.cache {
-                pack_kube_slot(&mut writer, &cache.kube.slots[slot]);
+                pack_objects(&mut writer, &cache.kube.slots[slot]);
                 writer.write_bits(u64::from(cache.same_pod[slot]), 1);
                 writer.write_bits(u64::from(cache.same_claim[slot]), 1);
             }
@@ -106,9 +106,9 @@ impl PackedWorld {
         for slot in ordinals() {
             let mut reader = BitReader(self.0[slot]);
             world.members[slot] = unpack_member(&mut reader);
-            world.kube.slots[slot] = unpack_kube_slot(&mut reader);
+            world.kube.slots[slot] = unpack_objects(&mut reader);
             if let Some(cache) = &mut cache {
-                cache.kube.slots[slot] = unpack_kube_slot(&mut reader);
+                cache.kube.slots[slot] = unpack_objects(&mut reader);
                 cache.same_pod[slot] = reader.read_bool();
                 cache.same_claim[slot] = reader.read_bool();
             }
@@ -141,35 +141,35 @@ pub(crate) fn hash_words(words: &[u64]) -> u64 {
 
 fn pack_member(writer: &mut BitWriter, member: &MemberState) {
     writer.write_bits(member.role.number(), 2);
-    writer.write_bits(member.told.number(), 2);
+    writer.write_bits(member.published.number(), 2);
     writer.write_bits(member.data.number(), 2);
 }
 
 fn unpack_member(reader: &mut BitReader) -> MemberState {
     MemberState {
         role: Role::from_number(reader.read_bits(2)),
-        told: Told::from_number(reader.read_bits(2)),
+        published: Published::from_number(reader.read_bits(2)),
         data: Data::from_number(reader.read_bits(2)),
     }
 }
 
-pub(crate) fn pack_kube_slot(writer: &mut BitWriter, seen: &KubeSlot) {
+pub(crate) fn pack_objects(writer: &mut BitWriter, seen: &OrdinalObjects) {
     writer.write_bits(seen.pod.number(), 3);
     writer.write_bits(seen.template.number(), 2);
     writer.write_bits(seen.claim.number(), 2);
-    writer.write_bits(seen.record.whom.number(), 2);
+    writer.write_bits(seen.record.member_ref.number(), 2);
     writer.write_bits(u64::from(seen.record.learner), 1);
     writer.write_bits(seen.record.volume.number(), 2);
     writer.write_bits(seen.file.number(), 3);
 }
 
-fn unpack_kube_slot(reader: &mut BitReader) -> KubeSlot {
-    KubeSlot {
+fn unpack_objects(reader: &mut BitReader) -> OrdinalObjects {
+    OrdinalObjects {
         pod: Pod::from_number(reader.read_bits(3)),
         template: Template::from_number(reader.read_bits(2)),
         claim: Claim::from_number(reader.read_bits(2)),
         record: StatusRecord {
-            whom: Whom::from_number(reader.read_bits(2)),
+            member_ref: RecordedMember::from_number(reader.read_bits(2)),
             learner: reader.read_bool(),
             volume: Volume::from_number(reader.read_bits(2)),
         },

@@ -11,7 +11,7 @@ use crate::{
     safety::{self, BrokenRule},
     world::{
         Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Role, StatefulSetState,
-        StatusRecord, Template, Told, Volume, Whom, World, ordinal_to_u8, ordinals,
+        StatusRecord, Template, Published, Volume, RecordedMember, World, ordinal_to_u8, ordinals,
     },
 };
 
@@ -21,11 +21,11 @@ pub enum PassOutcome {
     /// The pass completes. This also covers a failed action, because the operator does not remember the result.
     Whole,
     /// The API server rejects every write except the status.
-    NotDeclared,
+    WritesRejected,
     /// The operator crashes after applying the Kubernetes objects.
-    AfterDeclaring,
+    CrashAfterApply,
     /// The operator crashes after its action, before writing the status.
-    BeforeReporting,
+    CrashBeforeStatus,
     /// The membership change returns an error, but etcd commits it later.
     Late,
 }
@@ -77,7 +77,7 @@ fn apply_decision(
         return Err(BrokenRule::Audit(finding.clone()));
     }
     let mut after = *world;
-    if end == PassOutcome::NotDeclared {
+    if end == PassOutcome::WritesRejected {
         write_status(world, &mut after, decision);
         return Ok(after);
     }
@@ -87,7 +87,7 @@ fn apply_decision(
     }
     apply_objects(&mut after, decision);
     safety::check_object_changes(world, &after)?;
-    if end == PassOutcome::AfterDeclaring {
+    if end == PassOutcome::CrashAfterApply {
         return Ok(after);
     }
     if let Some(act) = decision.act.filter(|act| preconditions_hold(world, *act)) {
@@ -97,7 +97,7 @@ fn apply_decision(
             _ => execute_action(&mut after, act, limit),
         }
     }
-    if end != PassOutcome::BeforeReporting {
+    if end != PassOutcome::CrashBeforeStatus {
         write_status(world, &mut after, decision);
     }
     Ok(after)
@@ -110,10 +110,10 @@ fn seed_cluster(world: &mut World, members: u8) {
         return;
     }
     for slot in 0..usize::from(members) {
-        world.members[slot] = MemberState { role: Role::Voter, told: Told::Name, data: Data::Here };
+        world.members[slot] = MemberState { role: Role::Voter, published: Published::Name, data: Data::Here };
         let seen = &mut world.kube.slots[slot];
         seen.claim = Claim::Bound;
-        seen.record = StatusRecord { whom: Whom::Present, learner: false, volume: Volume::Same };
+        seen.record = StatusRecord { member_ref: RecordedMember::Present, learner: false, volume: Volume::Same };
         if let Some(cache) = &mut world.cache {
             cache.same_claim[slot] = false;
         }
@@ -209,8 +209,8 @@ fn write_status(before: &World, after: &mut World, decision: &Decision) {
         let left = decision.act.is_some_and(
             |act| matches!(act, ModelAction::Remove(other, _) if other == ordinal_to_u8(slot)),
         ) && before.members[slot] != after.members[slot];
-        if record.whom == Whom::Earlier || (record.whom == Whom::Present && left) {
-            record = StatusRecord { whom: Whom::Earlier, volume: Volume::None, ..record };
+        if record.member_ref == RecordedMember::Earlier || (record.member_ref == RecordedMember::Present && left) {
+            record = StatusRecord { member_ref: RecordedMember::Earlier, volume: Volume::None, ..record };
         }
         if record.volume == Volume::Same && !after.is_same_claim(slot) {
             record.volume = Volume::Other;

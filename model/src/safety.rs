@@ -207,7 +207,7 @@ mod tests {
     use operator::plan::DataLoss;
 
     use super::*;
-    use crate::world::{MemberState, Pod, RemainingBudget, StatefulSetState, Template, Told};
+    use crate::world::{MemberState, Pod, RemainingBudget, StatefulSetState, Template, Published};
 
     /// Returns a converged cluster of `voters` running voters, with member 0 as leader.
     fn running_cluster(voters: u8) -> World {
@@ -215,7 +215,7 @@ mod tests {
         let mut world = World::new(voters, left);
         for slot in 0..usize::from(voters) {
             world.members[slot] =
-                MemberState { role: Role::Voter, told: Told::All, data: Data::Here };
+                MemberState { role: Role::Voter, published: Published::All, data: Data::Here };
             world.kube.slots[slot].pod = Pod::Running;
             world.kube.slots[slot].claim = Claim::Bound;
             world.kube.slots[slot].file = File::Started;
@@ -303,7 +303,7 @@ mod tests {
         let forgetful = modified(running_cluster(3), |world| {
             world.kube.slots[2].pod = Pod::Crashed;
             world.kube.slots[2].file = File::Join;
-            world.members[2].told = Told::Nothing;
+            world.members[2].published = Published::Nothing;
             world.members[2].lose_data();
         });
         assert_eq!(forgetful.start_container(2), Some(Err(BrokenRule::Forgotten(2))));

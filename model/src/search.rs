@@ -129,7 +129,7 @@ struct Search<'a> {
 }
 
 /// A violation on a path that starts at `state`, before it is turned into a trace.
-struct RawViolation {
+struct UntracedViolation {
     state: u32,
     /// The steps of that path, each with the state before it.
     taken: Vec<(Step, World)>,
@@ -147,7 +147,7 @@ impl Search<'_> {
         (1..=largest).map(move |size| World::new(size, RemainingBudget { edits, faults }))
     }
 
-    fn run(&mut self, on_progress: &mut dyn FnMut(&SearchProgress)) -> Option<RawViolation> {
+    fn run(&mut self, on_progress: &mut dyn FnMut(&SearchProgress)) -> Option<UntracedViolation> {
         let mut layer = Vec::new();
         for world in self.initial_states() {
             let packed = PackedWorld::new(&world);
@@ -188,10 +188,10 @@ impl Search<'_> {
         state: u32,
         world: &World,
         layer: &mut Vec<(u32, PackedWorld)>,
-    ) -> Option<RawViolation> {
+    ) -> Option<UntracedViolation> {
         if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
             let ConvergenceFailure { taken, broken } = failure;
-            return Some(RawViolation { state, taken, is_fault_free: true, broken });
+            return Some(UntracedViolation { state, taken, is_fault_free: true, broken });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;
@@ -209,11 +209,11 @@ impl Search<'_> {
             }
         });
         let (step, broken) = found?;
-        Some(RawViolation { state, taken: vec![(step, *world)], is_fault_free: false, broken })
+        Some(UntracedViolation { state, taken: vec![(step, *world)], is_fault_free: false, broken })
     }
 
     /// Replays the path to a violation and describes each step.
-    fn build_trace(&mut self, found: RawViolation) -> Violation {
+    fn build_trace(&mut self, found: UntracedViolation) -> Violation {
         let path = self.known.path_to(found.state);
         let mut world = self
             .initial_states()

@@ -147,9 +147,9 @@ fn visit_faulty_passes(
     };
     for age in StateAge::ALL {
         for end in [
-            PassOutcome::NotDeclared,
-            PassOutcome::AfterDeclaring,
-            PassOutcome::BeforeReporting,
+            PassOutcome::WritesRejected,
+            PassOutcome::CrashAfterApply,
+            PassOutcome::CrashBeforeStatus,
             PassOutcome::Late,
         ] {
             try_pass(ReconcilePass { end, ..ReconcilePass::fault_free(age) });
@@ -212,11 +212,11 @@ fn write_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
     }
     match pass.end {
         PassOutcome::Whole => Ok(()),
-        PassOutcome::NotDeclared => {
+        PassOutcome::WritesRejected => {
             write!(f, ", and the API server rejects every write except the status")
         }
-        PassOutcome::AfterDeclaring => write!(f, ", writes objects and crashes before it acts"),
-        PassOutcome::BeforeReporting => write!(f, ", acts and crashes before it writes the status"),
+        PassOutcome::CrashAfterApply => write!(f, ", writes objects and crashes before it acts"),
+        PassOutcome::CrashBeforeStatus => write!(f, ", acts and crashes before it writes the status"),
         PassOutcome::Late => write!(f, ", and gets an error for a change that etcd commits later"),
     }
 }

@@ -20,8 +20,8 @@ use operator::{
 use crate::{
     operator_view::{NOW, OperatorView},
     world::{
-        Claim, File, MAX_MEMBERS, MemberState, Pod, Role, StatusRecord, Template, Told, Volume,
-        Whom, ordinal_to_u8, ordinals,
+        Claim, File, MAX_MEMBERS, MemberState, Pod, Role, StatusRecord, Template, Published, Volume,
+        RecordedMember, ordinal_to_u8, ordinals,
     },
 };
 
@@ -33,10 +33,10 @@ pub struct Translator {
     /// Indexed by cluster size, then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
-    slots: [SlotFixtures; MAX_MEMBERS],
+    slots: [MemberFixtures; MAX_MEMBERS],
 }
 
-struct SlotFixtures {
+struct MemberFixtures {
     ordinal: u32,
     name: String,
     /// The member ID at this ordinal. Members that join later get the bootstrap ID too, so they look like initial ones.
@@ -53,7 +53,7 @@ struct SlotFixtures {
 impl Translator {
     /// Precomputes the values for clusters of this etcd version.
     pub fn new(version: EtcdVersion) -> Self {
-        let desired = base_desired(version);
+        let desired = default_desired_state(version);
         let identity = &desired.identity;
         let ids: BTreeMap<u32, u64> = ordinals()
             .map(|slot| u32::from(ordinal_to_u8(slot)))
@@ -65,7 +65,7 @@ impl Translator {
             let ordinal = u32::from(ordinal_to_u8(slot));
             let file_name = member_config::file_name(identity, ordinal);
             let started = |id| member_config::started_member_file(&desired, ordinal, id);
-            SlotFixtures {
+            MemberFixtures {
                 ordinal,
                 name: identity.member(ordinal),
                 id: ids[&ordinal],
@@ -115,7 +115,7 @@ impl Translator {
             ..Observed::default()
         };
         for slot in ordinals() {
-            self.observe_slot(view, slot, &mut observed);
+            self.observe_member(view, slot, &mut observed);
         }
         observed.status.cluster_id = view.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
         if observed.membership.members().is_none() {
@@ -124,7 +124,7 @@ impl Translator {
         observed
     }
 
-    fn observe_slot(&self, view: &OperatorView, slot: usize, observed: &mut Observed) {
+    fn observe_member(&self, view: &OperatorView, slot: usize, observed: &mut Observed) {
         let ordinal = self.slots[slot].ordinal;
         let pod = pod_view(view, slot);
         let has_address = pod.as_ref().is_some_and(|pod| pod.ip.is_some());
@@ -171,27 +171,27 @@ impl Translator {
         let slot = &self.slots[slot];
         etcd::Member {
             id: slot.id,
-            name: match member.told {
-                Told::Nothing => String::new(),
-                Told::Name | Told::All => slot.name.clone(),
+            name: match member.published {
+                Published::Nothing => String::new(),
+                Published::Name | Published::All => slot.name.clone(),
             },
             peer_urls: vec![slot.peer_url.clone()],
-            client_urls: match member.told {
-                Told::Nothing | Told::Name => Vec::new(),
-                Told::All => vec![slot.client_url.clone()],
+            client_urls: match member.published {
+                Published::Nothing | Published::Name => Vec::new(),
+                Published::All => vec![slot.client_url.clone()],
             },
             learner: member.role == Role::Learner,
         }
     }
 
     fn member_status(&self, view: &OperatorView, slot: usize) -> Option<MemberStatus> {
-        let StatusRecord { whom, learner, volume } = view.kube.slots[slot].record;
-        let id = match whom {
-            Whom::Nobody => return None,
-            Whom::Earlier => removed_member_id(slot),
-            Whom::Present => self.slots[slot].id,
+        let StatusRecord { member_ref, learner, volume } = view.kube.slots[slot].record;
+        let id = match member_ref {
+            RecordedMember::Nobody => return None,
+            RecordedMember::Earlier => removed_member_id(slot),
+            RecordedMember::Present => self.slots[slot].id,
         };
-        let silent = whom == Whom::Earlier || !view.answers[slot];
+        let silent = member_ref == RecordedMember::Earlier || !view.answers[slot];
         Some(MemberStatus {
             name: self.slots[slot].name.clone(),
             id: format!("{id:x}"),
@@ -214,7 +214,7 @@ impl Translator {
         let slot = ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);
         let record = StatusRecord {
-            whom: if is_present { Whom::Present } else { Whom::Earlier },
+            member_ref: if is_present { RecordedMember::Present } else { RecordedMember::Earlier },
             learner: member.learner,
             volume: match &member.volume {
                 Some(_) if !is_present => Volume::None,
@@ -264,7 +264,7 @@ impl Translator {
     }
 }
 
-fn base_desired(version: EtcdVersion) -> Desired {
+fn default_desired_state(version: EtcdVersion) -> Desired {
     Desired {
         identity: ClusterIdentity {
             name: "demo".into(),
@@ -325,8 +325,8 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
         Pod::None => return None,
         Pod::Pending | Pod::Running | Pod::Ending => None,
         Pod::Crashed => Some(exit("signal: killed")),
-        Pod::SaidNoData => Some(exit("has already been bootstrapped")),
-        Pod::SaidNoFile => Some(exit("failed to verify flags\",\"error\":\"open demo.yaml")),
+        Pod::ExitedNoData => Some(exit("has already been bootstrapped")),
+        Pod::ExitedNoConfig => Some(exit("failed to verify flags\",\"error\":\"open demo.yaml")),
     };
     Some(PodView {
         uid: format!("pod-{slot}"),

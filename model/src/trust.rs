@@ -16,8 +16,8 @@ use operator::tls::{
 };
 
 /// The number of parties that mount certificates: the members, then the user.
-const CERTIFICATE_HOLDERS: usize = 3;
-const MEMBER_COUNT: usize = CERTIFICATE_HOLDERS - 1;
+const CERT_HOLDER_COUNT: usize = 3;
+const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
 /// Longer than the time that clients are given to pick up a changed CA bundle.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
@@ -66,7 +66,7 @@ struct TrustState {
     company: Option<u8>,
     now: SignerSetId,
     age: PropagationStage,
-    files: [SignerSetId; CERTIFICATE_HOLDERS],
+    files: [SignerSetId; CERT_HOLDER_COUNT],
     /// For each member, the signer set whose CA bundles it loaded at startup.
     started: [SignerSetId; MEMBER_COUNT],
 }
@@ -305,7 +305,7 @@ impl TrustState {
             company: None,
             now,
             age: PropagationStage::Done,
-            files: [now; CERTIFICATE_HOLDERS],
+            files: [now; CERT_HOLDER_COUNT],
             started: [now; MEMBER_COUNT],
         }
     }
@@ -351,7 +351,7 @@ impl TrustState {
         for member in 0..MEMBER_COUNT {
             step(format!("member {member} restarts"), &|it| it.started[member] = it.now);
         }
-        for holder in 0..CERTIFICATE_HOLDERS {
+        for holder in 0..CERT_HOLDER_COUNT {
             step(format!("the mounted certificate files of holder {holder} are updated"), &|it| {
                 it.files[holder] = it.now;
             });

@@ -34,7 +34,7 @@ states! {
 
 states! {
     /// The attributes that a member has published to the cluster.
-    Told {
+    Published {
         /// The member was added and has not started.
         Nothing,
         /// Only the name, which initial members have from the bootstrap.
@@ -65,9 +65,9 @@ states! {
         /// Exited for a reason unrelated to its data.
         Crashed,
         /// Exited because its data directory is empty.
-        SaidNoData,
+        ExitedNoData,
         /// Exited because it has no configuration file.
-        SaidNoFile,
+        ExitedNoConfig,
         Ending,
     }
 }
@@ -103,7 +103,7 @@ states! {
 
 states! {
     /// The member that a status entry refers to: none, a removed one, or the current one.
-    Whom { Nobody, Earlier, Present }
+    RecordedMember { Nobody, Earlier, Present }
 }
 
 states! {
@@ -114,14 +114,14 @@ states! {
 /// A member's entry in the EtcdCluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatusRecord {
-    pub whom: Whom,
+    pub member_ref: RecordedMember,
     pub learner: bool,
     pub volume: Volume,
 }
 
 /// The Kubernetes state of one ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KubeSlot {
+pub struct OrdinalObjects {
     pub pod: Pod,
     /// The template that the pod was created from.
     pub template: Template,
@@ -135,7 +135,7 @@ pub struct KubeSlot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberState {
     pub role: Role,
-    pub told: Told,
+    pub published: Published,
     pub data: Data,
 }
 
@@ -149,7 +149,7 @@ pub struct StatefulSetState {
 /// The state that the operator reads from the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KubeState {
-    pub slots: [KubeSlot; MAX_MEMBERS],
+    pub slots: [OrdinalObjects; MAX_MEMBERS],
     pub set: Option<StatefulSetState>,
     pub size: u8,
     /// Whether the spec has a broken pod template, with which no member starts.
@@ -211,18 +211,18 @@ pub(crate) fn ordinal_to_u8(slot: usize) -> u8 {
 }
 
 impl StatusRecord {
-    pub const NONE: Self = Self { whom: Whom::Nobody, learner: false, volume: Volume::None };
+    pub const NONE: Self = Self { member_ref: RecordedMember::Nobody, learner: false, volume: Volume::None };
 }
 
 impl MemberState {
-    pub const NONE: Self = Self { role: Role::None, told: Told::Nothing, data: Data::Never };
+    pub const NONE: Self = Self { role: Role::None, published: Published::Nothing, data: Data::Never };
 }
 
 impl World {
     /// Returns the initial state: an EtcdCluster of this size, and no other objects.
     #[must_use]
     pub fn new(size: u8, left: RemainingBudget) -> Self {
-        let nothing = KubeSlot {
+        let nothing = OrdinalObjects {
             pod: Pod::None,
             template: Template::Good,
             claim: Claim::None,

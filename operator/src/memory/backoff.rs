@@ -16,7 +16,7 @@ const MIN_DELAY: Duration = Duration::from_millis(100);
 /// noticed at most 5 % late.
 const BACKOFF_DIVISOR: u32 = 20;
 
-pub(super) struct CurrentWait {
+pub(super) struct BackoffState {
     what: String,
     since: Instant,
 }
@@ -34,7 +34,7 @@ impl ReconcileMemory {
         let now = Instant::now();
         let waited = self.with_cluster(cluster, |state| {
             let known = state.wait.take().filter(|wait| wait.what == what);
-            let wait = state.wait.insert(known.unwrap_or(CurrentWait { what, since: now }));
+            let wait = state.wait.insert(known.unwrap_or(BackoffState { what, since: now }));
             now.duration_since(wait.since)
         });
         let pause = (waited / BACKOFF_DIVISOR).max(MIN_DELAY);

@@ -13,9 +13,9 @@ use crate::{api::EtcdCluster, tls::Certificates};
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reads of the Secrets' contents, and so the longest delay before a user's new certificate is
 /// noticed.
-const SETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
+const IDLE_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Recheck interval while certificates are being rotated or have a problem.
-const UNSETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+const ROTATION_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Recheck interval while a new cluster is waiting for a certificate to be signed, which is usually quick.
 const SIGNING_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -67,8 +67,8 @@ impl ReconcileMemory {
     ) {
         let settled = settled && !validity.is_zero();
         let time = match (settled, certificates.is_awaited) {
-            (true, _) => SETTLED_RECHECK_INTERVAL,
-            (false, false) => UNSETTLED_RECHECK_INTERVAL,
+            (true, _) => IDLE_RECHECK_INTERVAL,
+            (false, false) => ROTATION_RECHECK_INTERVAL,
             (false, true) => SIGNING_POLL_INTERVAL,
         };
         let time = if settled { time.min(validity) } else { time };

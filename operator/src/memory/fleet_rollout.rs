@@ -13,7 +13,7 @@ use crate::api::EtcdCluster;
 /// Maximum number of clusters that restart for a new operator release at the same time.
 const MAX_CONCURRENT_ROLLOUTS: usize = 4;
 /// A rollout without progress for this long counts as stuck. A member normally restarts within seconds.
-const STUCK_TIMEOUT: Duration = Duration::from_secs(300);
+const STUCK_ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct RolloutSlot {
     /// Whether a user's edit caused the rollout, in which case it does not count towards the limit.
@@ -46,7 +46,7 @@ impl ReconcileMemory {
         let slots = clusters.iter().filter_map(|(key, state)| Some((key, state.slot.as_ref()?)));
         let slots: Vec<_> = slots.filter(|(_, slot)| !slot.edited).collect();
         let name = |(namespace, name): &ClusterKey| format!("{namespace}/{name}");
-        let stuck = slots.iter().find(|(_, slot)| slot.since.elapsed() >= STUCK_TIMEOUT);
+        let stuck = slots.iter().find(|(_, slot)| slot.since.elapsed() >= STUCK_ROLLOUT_TIMEOUT);
         if let Some((key, _)) = stuck.filter(|_| !edited) {
             return Some(format!(
                 "cluster {} was updated earlier and is not healthy yet",
@@ -98,9 +98,9 @@ mod tests {
         memory.release_rollout_slot(&named_cluster("a"));
         writer.apply_watcher_event(&Event::Delete(named_cluster("b")));
         assert_eq!(request("e", 3), None);
-        tokio::time::advance(STUCK_TIMEOUT / 2).await;
+        tokio::time::advance(STUCK_ROLLOUT_TIMEOUT / 2).await;
         assert_eq!((request("c", 2), request("d", 2)), (None, None));
-        tokio::time::advance(STUCK_TIMEOUT / 2).await;
+        tokio::time::advance(STUCK_ROLLOUT_TIMEOUT / 2).await;
         let stuck = "cluster n/e was updated earlier and is not healthy yet";
         assert_eq!(request("a", 3).as_deref(), Some(stuck));
         memory.release_rollout_slot(&named_cluster("e"));

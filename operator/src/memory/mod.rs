@@ -53,7 +53,7 @@ pub struct ReconcileMemory {
 struct ClusterMemory {
     status: status::StatusMemory,
     applied: applied::RecentWrites,
-    wait: Option<backoff::CurrentWait>,
+    wait: Option<backoff::BackoffState>,
     slot: Option<fleet_rollout::RolloutSlot>,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUsersCheck>,

@@ -9,12 +9,12 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
-const SETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
+const SYNCED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Recheck interval for a cluster without users, where a check costs one call. The check is needed because another
 /// operator instance may have created users before it exited.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Recheck interval while users cannot be synced.
-const UNSETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+const SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct LastUsersCheck {
     /// Fingerprint of all inputs of the last check.
@@ -52,8 +52,8 @@ impl ReconcileMemory {
     ) {
         let time = match outcome {
             UserSyncOutcome::Nobody => NO_USERS_RECHECK_INTERVAL,
-            UserSyncOutcome::Settled => SETTLED_RECHECK_INTERVAL,
-            UserSyncOutcome::Unsettled => UNSETTLED_RECHECK_INTERVAL,
+            UserSyncOutcome::Settled => SYNCED_RECHECK_INTERVAL,
+            UserSyncOutcome::Unsettled => SYNC_RETRY_INTERVAL,
         };
         let until = Instant::now() + time;
         self.with_cluster(cluster, |state| {

@@ -99,7 +99,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             let forcing = [RestartReason::ForceNewCluster, RestartReason::EarlierMember];
             match &plan.action {
                 Some(Action::RestartPod { why, .. })
-                    if forcing.contains(why) && has_force_flag(observed) => {}
+                    if forcing.contains(why) && has_force_new_cluster(observed) => {}
                 Some(action) if is_non_disruptive(observed, action) => {}
                 Some(action) if is_lost_ca_restart(desired, observed, action) => {}
                 Some(action) => findings.push(AuditFinding::Blind(action.to_string())),
@@ -242,7 +242,7 @@ fn check_external_members(
 
 const FORCE_NEW_CLUSTER: &str = "force-new-cluster: true";
 
-fn has_force_flag(observed: &Observed) -> bool {
+fn has_force_new_cluster(observed: &Observed) -> bool {
     let files = observed.config.iter().flat_map(|files| files.values());
     files.into_iter().any(|file| file.contains(FORCE_NEW_CLUSTER))
 }
@@ -263,11 +263,11 @@ fn check_force_new_cluster(
     let approval = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
     if observed.membership.members().is_some() {
         Some(AuditFinding::Forced("while the cluster has quorum"))
-    } else if !has_force_flag(observed) && 2 * lead > all {
+    } else if !has_force_new_cluster(observed) && 2 * lead > all {
         Some(AuditFinding::Forced("while most members see a leader"))
     } else if files.len() != 1 {
         Some(AuditFinding::Forced("for several members at once"))
-    } else if !has_force_flag(observed)
+    } else if !has_force_new_cluster(observed)
         && (approval.is_none() || desired.recovery_token != approval)
     {
         Some(AuditFinding::Forced("without the user's approval"))

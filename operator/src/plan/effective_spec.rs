@@ -35,7 +35,7 @@ pub(crate) enum EffectiveSpec {
 pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
     let is_outside_window = maintenance::is_outside_window(desired, now);
     let held = running_release(desired, observed)
-        .filter(|running| is_outside_window || awaits_backup(desired, observed, running.version));
+        .filter(|running| is_outside_window || awaits_upgrade_backup(desired, observed, running.version));
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
     let waits = is_outside_window || held.is_some();
     if waits && is_applied && !needs_repair(desired, observed, now) {
@@ -101,12 +101,12 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
 /// it. The restore request then counts as approval of the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by =
-        in_place::approved_source(desired, observed).and_then(|source| source.etcd_version);
+        in_place::ready_restore_source(desired, observed).and_then(|source| source.etcd_version);
     made_by.is_some_and(|it| it.is_later_minor_than(running))
 }
 
 /// Whether the change is a minor upgrade whose backup is not complete.
-fn awaits_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
+fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     // No backup is requested before members on reused volumes have answered, and none is observed at size 0.
     let is_early = observed.status.version.is_none();
     let is_missing =

@@ -27,7 +27,7 @@ pub struct QuorumError {
 pub struct Gate {
     voters: BTreeMap<u64, bool>,
     /// Voters that have a leader. They count towards quorum, healthy or not.
-    counted_on: BTreeSet<u64>,
+    with_leader: BTreeSet<u64>,
 }
 
 impl Gate {
@@ -44,7 +44,7 @@ impl Gate {
         };
         let sees_leader = |id: &u64| observed.report_of(*id).is_some_and(|it| it.leader.is_some());
         let voters = ids.clone().map(|id| (id, is_healthy(id))).collect();
-        Self { voters, counted_on: ids.filter(sees_leader).collect() }
+        Self { voters, with_leader: ids.filter(sees_leader).collect() }
     }
 
     #[must_use]
@@ -107,7 +107,7 @@ impl Gate {
     pub fn check_restart(&self, id: u64) -> Result<(), QuorumError> {
         let others = self.voter_count() - usize::from(self.voters.contains_key(&id));
         let sound = self.healthy_count() - usize::from(self.is_healthy(id));
-        if !self.counted_on.contains(&id) || sound == others {
+        if !self.with_leader.contains(&id) || sound == others {
             return Ok(());
         }
         Err(QuorumError { healthy: sound, voters: self.voter_count(), needed: others })
@@ -117,7 +117,7 @@ impl Gate {
     /// quorum, even if it is not ready, so it is restarted only while all other voters see a leader too.
     #[must_use]
     pub fn can_restart_unhealthy(&self, id: u64) -> bool {
-        !self.counted_on.contains(&id) || self.counted_on.len() == self.voter_count()
+        !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()
     }
 
     /// Checks that this voter can be stopped indefinitely.
@@ -169,8 +169,8 @@ mod tests {
 
     fn gate(voters: &[bool]) -> Gate {
         let voters: BTreeMap<u64, bool> = (1..).zip(voters.iter().copied()).collect();
-        let counted_on = voters.iter().filter(|(_, healthy)| **healthy);
-        Gate { counted_on: counted_on.map(|(id, _)| *id).collect(), voters }
+        let with_leader = voters.iter().filter(|(_, healthy)| **healthy);
+        Gate { with_leader: with_leader.map(|(id, _)| *id).collect(), voters }
     }
 
     #[test]

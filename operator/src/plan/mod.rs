@@ -108,12 +108,12 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
     let mut plan = plan_members(desired, observed, now);
-    if !bootstrap::needs_seeds(&plan, observed) {
+    if !bootstrap::needs_seed_pods(&plan, observed) {
         plan.seeding = bootstrap::seed::delete_all_seed_pods(observed);
     }
     let mut tasks = backups::backup_tasks(desired, observed, &plan, now);
     let refresh = bootstrap::refresh_bootstrap_config(desired, observed, now);
-    tasks.extend(refresh.or_else(|| recovery::recover::refresh_forced_config(desired, observed)));
+    tasks.extend(refresh.or_else(|| recovery::recover::refresh_survivor_config(desired, observed)));
     let keeps_template = effective_spec::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
@@ -151,7 +151,7 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         Some(plan) => {
             with_pod_repairs(plan, desired, observed, now).with_rule(names::RESTORE_IN_PLACE)
         }
-        None => match membership::evacuate::desired_before_stop(desired, observed) {
+        None => match membership::evacuate::interim_desired_state(desired, observed) {
             Some(first) => plan_by_membership(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
@@ -227,7 +227,7 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::report_bootstrap(plan, desired, observed).with_rule(names::RECOVER);
+        return bootstrap::with_first_start_reason(plan, desired, observed).with_rule(names::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)

@@ -33,7 +33,7 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "restart pods that are in the way of a member's",
-        |cluster, _| act(blocking_pod::restart_blocking_pod(cluster)),
+        |cluster, _| to_outcome(blocking_pod::restart_blocking_pod(cluster)),
         Some(|desired, observed, _| blocking_pod::restart_without_quorum(desired, observed)),
     ),
     (
@@ -43,32 +43,32 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "restart members that trust nobody who signs",
-        |cluster, _| act(lost_ca::restart_next_member(cluster.desired, cluster.observed)),
+        |cluster, _| to_outcome(lost_ca::restart_next_member(cluster.desired, cluster.observed)),
         Some(|desired, observed, _| lost_ca::restart_next_member(desired, observed)),
     ),
     (
         "spare members the back-off of their container",
-        |cluster, now| act(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now)),
+        |cluster, now| to_outcome(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now)),
         Some(crash_backoff::skip_backoff),
     ),
     (
         "start members that were stopped on demand",
-        |cluster, _| act(fence::restart_unfenced(cluster.desired, cluster.observed)),
+        |cluster, _| to_outcome(fence::restart_unfenced(cluster.desired, cluster.observed)),
         Some(|desired, observed, _| fence::restart_unfenced(desired, observed)),
     ),
     (
         "have the kubelet look at a pod again",
-        |cluster, now| act(crash_backoff::resync_stuck_pod(cluster.observed, now)),
+        |cluster, now| to_outcome(crash_backoff::resync_stuck_pod(cluster.observed, now)),
         Some(|_, observed, now| crash_backoff::resync_stuck_pod(observed, now)),
     ),
     (
         "end a wait of new members for each other",
-        |cluster, now| act(startup_deadlock::break_deadlock(cluster, now)),
+        |cluster, now| to_outcome(startup_deadlock::break_deadlock(cluster, now)),
         None,
     ),
     (
         "restart members that have lost touch with the others",
-        |cluster, now| act(isolated_member::restart_isolated_voter(cluster, now)),
+        |cluster, now| to_outcome(isolated_member::restart_isolated_voter(cluster, now)),
         Some(isolated_member::restart_without_quorum),
     ),
     ("promote learners", grow::reconcile_learners, None),
@@ -79,13 +79,13 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
         |cluster, _| shrink::delete_leftover_claim(cluster),
         None,
     ),
-    ("change how members reach each other", |cluster, _| peer_urls::update_next_url(cluster), None),
+    ("change how members reach each other", |cluster, _| peer_urls::update_peer_url(cluster), None),
     ("replace members whose volume is going", |cluster, _| evacuate::evacuate(cluster), None),
     ("add members", |cluster, _| grow::add_next_member(cluster), None),
     ("remove members", shrink::remove_surplus_member, None),
     (
         "remove members that somebody else runs",
-        |cluster, _| external_members::remove_next_approved(cluster),
+        |cluster, _| external_members::remove_approved_member(cluster),
         None,
     ),
     ("stop members on demand", |cluster, _| fence::stop_next_member(cluster), None),
@@ -104,7 +104,7 @@ pub fn rule_names() -> impl Iterator<Item = &'static str> {
     OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
 }
 
-fn act(action: Option<Action>) -> RuleOutcome {
+fn to_outcome(action: Option<Action>) -> RuleOutcome {
     action.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
 

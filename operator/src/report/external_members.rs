@@ -47,7 +47,7 @@ fn is_managed(desired: &Desired, member: &Member) -> bool {
 }
 
 /// Computes `status.guest`: whether there are external members, and the managed ones joined them or have all left.
-pub(super) fn is_guest(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
+pub(super) fn has_joined_external_cluster(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || cluster_being_joined(observed, plan).is_some();
     };

@@ -18,7 +18,7 @@ use crate::{
     validate::Desired,
 };
 
-pub(super) fn compute_statuses(
+pub(super) fn compute_member_statuses(
     desired: &Desired,
     observed: &Observed,
     gate: &Gate,
@@ -82,7 +82,7 @@ fn member_status(
     let recorded = before.and_then(|before| before.volume.clone());
     let answered_on = ordinal
         .filter(|_| report.is_some())
-        .and_then(|ordinal| claim_in_use(observed, ordinal, recorded.is_some()));
+        .and_then(|ordinal| pvc_to_record(observed, ordinal, recorded.is_some()));
     MemberStatus {
         name: match ordinal {
             Some(ordinal) => desired.identity.member(ordinal),
@@ -116,7 +116,7 @@ fn member_status(
 /// Returns the PVC to record as the member's volume, or `None` to keep the recorded one. If `is_recorded`, a PVC that
 /// is terminating or newer than the container is ignored. Otherwise its age is not checked, because the container's
 /// start time comes from the node's clock, which may be behind the API server's.
-fn claim_in_use(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
+fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);
     let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));

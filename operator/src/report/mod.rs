@@ -91,9 +91,9 @@ pub fn compute_status(
             (None, Some((cluster, volumes))) => {
                 members::seeded_member_statuses(&desired.identity, cluster, volumes)
             }
-            (None, None) => members::compute_statuses(desired, observed, &gate, now),
+            (None, None) => members::compute_member_statuses(desired, observed, &gate, now),
         },
-        guest: external_members::is_guest(desired, observed, plan),
+        guest: external_members::has_joined_external_cluster(desired, observed, plan),
         pending_approvals: pending_approvals(plan),
         kept_volumes: kept_volumes(observed),
         backup: match &observed.backups {
@@ -103,7 +103,7 @@ pub fn compute_status(
         conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
         ),
-        ..recovery_fields(desired, observed, now)
+        ..recovery_only_status(desired, observed, now)
     }
 }
 
@@ -114,7 +114,7 @@ fn pod_selector(identity: &ClusterIdentity) -> String {
 }
 
 /// Returns a status with only the fields about quorum loss and recovery set.
-fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
+fn recovery_only_status(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
     let previous = &observed.status;
     let recoveries =
         recovery_count(desired, previous, observed.membership.members().unwrap_or_default());
@@ -157,7 +157,7 @@ pub fn member_statuses(
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let members = observed.membership.members().unwrap_or_default();
-    members::compute_statuses(desired, observed, &Gate::new(observed, members), now)
+    members::compute_member_statuses(desired, observed, &Gate::new(observed, members), now)
 }
 
 /// Returns the etcd cluster ID in hexadecimal. Once recorded, it changes only through a restore that the user requested

@@ -19,7 +19,7 @@ use crate::{
 
 /// The value of a PVC's defaults annotation if the cluster uses etcd's own defaults. Omitting the annotation would be
 /// ambiguous, because PVCs that earlier releases created do not have it.
-const ETCD_DEFAULTS: &str = "etcd";
+const ETCD_DEFAULTS_NAME: &str = "etcd";
 
 /// Fills in the settings that the spec omits, and records the defaults in the PVC annotations.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
@@ -29,9 +29,9 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.defaults = recorded_defaults(cluster, live, &desired.identity.uid);
     if desired.defaults != Defaults::Etcd {
         desired.options =
-            desired.defaults.apply_to(&desired.options, guaranteed_volume_bytes(desired, live));
+            desired.defaults.apply_to(&desired.options, volume_bytes_for_quota(desired, live));
     }
-    let name = desired.defaults.recorded_name().unwrap_or(ETCD_DEFAULTS);
+    let name = desired.defaults.recorded_name().unwrap_or(ETCD_DEFAULTS_NAME);
     desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), name.to_owned());
     let size = largest_spec_size(desired, live);
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
@@ -78,7 +78,7 @@ fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> De
     let mut claims = live.claims.values().chain(live.left.values());
     let on_claims = claims.find_map(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
     match name.or(on_claims) {
-        Some(name) if name == ETCD_DEFAULTS => Defaults::Etcd,
+        Some(name) if name == ETCD_DEFAULTS_NAME => Defaults::Etcd,
         Some(name) => Defaults::from_recorded_name(&name),
         None if is_joining(cluster) => Defaults::Joined,
         None if is_new => Defaults::Bounded,
@@ -95,7 +95,7 @@ fn is_joining(cluster: &EtcdCluster) -> bool {
 
 /// Returns the volume size in bytes from which etcd's backend quota is derived. An increased size applies once one
 /// volume has grown to it. After a decrease, the earlier size still applies, because volumes do not shrink.
-fn guaranteed_volume_bytes(desired: &Desired, live: &LiveObjects) -> i128 {
+fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects) -> i128 {
     let requested = quantity::to_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
         let before = minimum_size(claim).and_then(quantity::to_units);

@@ -29,7 +29,7 @@ pub(crate) fn desired_state(
     inputs: &DesiredStateInputs<'_>,
 ) -> Result<Desired, InvalidSpec> {
     let (cluster, setup) = (&*valid.cluster, inputs.setup);
-    let mut desired = valid.annotate_desired(validate_without_hash(cluster, &setup.domain)?);
+    let mut desired = valid.add_fallback_details(validate_without_hash(cluster, &setup.domain)?);
     desired.identity.volumes.clone_from(&inputs.live.volumes);
     apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
@@ -96,12 +96,12 @@ fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::validate::last_valid_spec::check_new_spec_errors;
+    use crate::validate::last_valid_spec::check_strict_rules;
 
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        check_new_spec_errors(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
+        check_strict_rules(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
     }
 
     #[test]

@@ -44,7 +44,7 @@ pub(crate) struct LastValidSpec<'a> {
 
 impl LastValidSpec<'_> {
     /// Adds the fallback reason and the `followed-spec` annotation value to `desired`.
-    pub(super) fn annotate_desired(&self, mut desired: Desired) -> Desired {
+    pub(super) fn add_fallback_details(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
         desired
@@ -65,7 +65,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let last = text.and_then(|text| serde_json::from_str::<RecordedSpec>(text).ok());
     let last_spec = last.as_ref().map(|it| &it.spec);
     match validate_without_hash(cluster, DEFAULT_DOMAIN)
-        .and_then(|_| check_new_spec_errors(cluster, last_spec))
+        .and_then(|_| check_strict_rules(cluster, last_spec))
     {
         Ok(()) => Ok(restore_pruned_fields(cluster, last)),
         Err(invalid) => {
@@ -77,7 +77,7 @@ pub(crate) fn resolve_valid_spec<'a>(
                 // be deleted.
                 earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
             }
-            let mut earlier = with_current_recipients(&cluster.spec, &earlier).unwrap_or(earlier);
+            let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
             let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
                 true => ", but backups are suspended because they would not be encrypted",
                 false => "",
@@ -94,7 +94,7 @@ pub(crate) fn resolve_valid_spec<'a>(
 /// Applies the stricter spec checks that earlier releases lacked, ignoring errors that `last_valid_spec` also has.
 /// Otherwise an operator upgrade could leave a running cluster with no valid spec, and the operator would stop
 /// repairing the cluster.
-pub(super) fn check_new_spec_errors(
+pub(super) fn check_strict_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
 ) -> Result<(), InvalidSpec> {
@@ -118,7 +118,7 @@ fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
 
 /// Returns a copy of `earlier` with the backup encryption recipients of the current spec, `written`. Returns `None` if
 /// errors in `written` affect backups, if `written` does not set encryption, or if the copy would be invalid.
-fn with_current_recipients(
+fn with_current_encryption(
     written: &EtcdClusterSpec,
     earlier: &EtcdCluster,
 ) -> Option<EtcdCluster> {
@@ -240,7 +240,7 @@ mod tests {
     fn annotated_stateful_set(cluster: &EtcdCluster, before: Option<&StatefulSet>) -> StatefulSet {
         let followed = resolve_valid_spec(cluster, before).expect("a spec");
         let desired = validate(&followed.cluster, DEFAULT_DOMAIN).expect("a spec");
-        let desired = followed.annotate_desired(desired);
+        let desired = followed.add_fallback_details(desired);
         let set = stateful_set(&desired, 3, &desired.storage_size);
         serde_json::from_value(set).expect("a StatefulSet")
     }

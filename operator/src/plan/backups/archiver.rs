@@ -19,7 +19,7 @@ use crate::{
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// The minimum age at which a pod that lacks its cloud workload identity is recreated.
-const RECREATE_DELAY: SignedDuration = SignedDuration::from_mins(1);
+const OUTDATED_POD_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a running archiver may take to become ready after a usable full backup, on top of one upload interval.
 const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -30,7 +30,7 @@ const MAX_IMMEDIATE_BACKUPS: usize = 2;
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// Backups older than this do not increase the back-off.
-const BACKOFF_WINDOW: SignedDuration = SignedDuration::from_hours(24);
+const BACKOFF_LOOKBACK: SignedDuration = SignedDuration::from_hours(24);
 /// If the archiver stored writes for this long after a full backup, that backup does not increase the back-off.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
@@ -58,7 +58,7 @@ pub(in crate::plan) fn archiver_task(
         Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
         Some(it) if made_from.is_some() && it.made_from.as_ref() != made_from => end(it),
         Some(it)
-            if it.outdated_since.is_some_and(|it| now.duration_since(it) >= RECREATE_DELAY) =>
+            if it.outdated_since.is_some_and(|it| now.duration_since(it) >= OUTDATED_POD_MIN_AGE) =>
         {
             end(it)
         }
@@ -66,7 +66,7 @@ pub(in crate::plan) fn archiver_task(
         // finds the backup by itself.
         Some(it) if has_requested_backup(backups, it) && it.ip.is_none() => end(it),
         Some(it) => {
-            let lost = || lost_backup_request_time(observed, backups, it, now);
+            let lost = || infer_backup_request_time(observed, backups, it, now);
             request_full_backup(desired, backups, it, it.wants_backup.or_else(lost)?, now)
         }
     }
@@ -80,7 +80,7 @@ fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool 
 
 /// Infers a backup request that was lost with the previous archiver pod, and returns when the archiver became unready.
 /// The sign is a running archiver that stays unready although the cluster has quorum, with no backup taken since.
-fn lost_backup_request_time(
+fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
     archiver: &ArchiverView,
@@ -143,7 +143,7 @@ fn is_backing_off(backups: &BackupsView, latest: &LatestBackup, now: Timestamp) 
             .stalled_since
             .is_some_and(|it| it.duration_since(**created) >= BACKOFF_RESET_PERIOD);
         Some(**created) >= backups.since
-            && now.duration_since(**created) < BACKOFF_WINDOW
+            && now.duration_since(**created) < BACKOFF_LOOKBACK
             && !has_helped
     };
     let in_a_row = latest.for_log.iter().filter(counts).count();

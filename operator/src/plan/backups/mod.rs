@@ -35,27 +35,27 @@ pub(super) fn backup_tasks(
             && (!is_blocked || super::restore::request::current_request_status(observed).is_some());
     let all = [
         drill_task(desired, observed, plan, now),
-        stop_restore(observed),
-        discard_restored_data(desired, observed),
+        stop_restore_task(observed),
+        discard_restored_data_task(desired, observed),
         pre_restore_backup(desired, observed, plan),
         // A pre-upgrade backup taken now would be stale when the maintenance window opens.
         backups.filter(|_| !is_window_closed(desired, observed, now)).and_then(pre_upgrade_backup),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
         archiver::archiver_task(desired, observed, is_restoring, now),
-        compare_with_backup(observed, plan),
+        drill_comparison_task(observed, plan),
     ];
     all.into_iter().flatten().collect()
 }
 
 /// Stops the restore pod after the user has withdrawn the request.
-fn stop_restore(observed: &Observed) -> Option<Task> {
+fn stop_restore_task(observed: &Observed) -> Option<Task> {
     let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
 /// Discards restored data that must not be reused: data that is damaged, or from `@latest` once the old cluster serves
 /// again. Otherwise the next restore of the same target would find it on the PVC and skip the download.
-fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
+fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
         Membership::Known { cluster_id, .. } => {
@@ -120,7 +120,7 @@ fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestam
 }
 
 /// Returns the task that compares a serving drill cluster with its backup, unless the status has the result.
-fn compare_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
+fn drill_comparison_task(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();
     let backup = observed.proves.as_ref().filter(|_| serves && !is_reported)?;

@@ -18,7 +18,7 @@ use crate::{
 
 /// The first 3.5 patch release whose learners fail the readiness probe. With an earlier release, the client Service
 /// would route clients to a learner that waits for the user to approve its promotion.
-const MIN_PATCH_FOR_3_5: u16 = 19;
+const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
 /// The message for a member whose metrics the operator cannot read. It needs the metrics of every voter: any voter may
 /// become the leader, and only the leader's metrics show whether the leader reaches a learner.
@@ -63,10 +63,10 @@ fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
         return Some(why.to_owned());
     }
     if (desired.version.major, desired.version.minor) == (3, 5)
-        && desired.version.patch < MIN_PATCH_FOR_3_5
+        && desired.version.patch < MIN_JOINABLE_3_5_PATCH
     {
         return Some(format!(
-            "set spec.version to 3.5.{MIN_PATCH_FOR_3_5} or later: with earlier releases, \
+            "set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or later: with earlier releases, \
              clients are routed to learners that cannot serve them"
         ));
     }

@@ -51,24 +51,24 @@ pub(super) fn wait_for_earlier_volumes(desired: &Desired, observed: &Observed) -
 
 /// The next step for a cluster that starts empty and has no ID yet.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let started = unseeded_member_count(desired, observed);
+    let started = legacy_bootstrap_size(desired, observed);
     if started.is_none() && desired.size == 0 {
         return Plan::default();
     }
     match (wait_for_earlier_volumes(desired, observed), started) {
         (Some(earlier), _) => Plan::wait(earlier),
-        (None, Some(first)) => continue_without_seeds(desired, observed, first),
+        (None, Some(first)) => continue_legacy_bootstrap(desired, observed, first),
         (None, None) => seed::plan(desired, observed, now),
     }
 }
 
-pub(super) fn needs_seeds(plan: &Plan, observed: &Observed) -> bool {
+pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
     let has_members = observed.status.cluster_id.is_some() || plan.replicas.is_some();
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
 }
 
 /// Makes `plan` report a first start instead of a lost quorum, if no member has ever answered and no data is lost.
-pub(super) fn report_bootstrap(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+pub(super) fn with_first_start_reason(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
     let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
     if !is_silent || !observed.status.is_awaiting_first_members() {
         return plan;
@@ -84,7 +84,7 @@ fn wait_for_initial_members(desired: &Desired, observed: &Observed, wanted: u32)
 }
 
 /// Finishes a bootstrap that an earlier operator release began, in which members create their own data directories.
-fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) -> Plan {
+fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, first: u32) -> Plan {
     let ids: BTreeMap<u32, u64> =
         (0..first).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
     Plan {
@@ -96,7 +96,7 @@ fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) ->
 }
 
 /// Returns the number of initial members that an earlier operator release has configured or started, if any.
-fn unseeded_member_count(desired: &Desired, observed: &Observed) -> Option<u32> {
+fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> {
     let files = observed.config.iter().flat_map(BTreeMap::keys);
     let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
     let configured = u32::try_from(files.count()).unwrap_or(MAX_CLUSTER_SIZE);

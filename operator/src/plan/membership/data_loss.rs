@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long to wait for a volume that no node can mount. The node may be replaced under the same name.
-const UNMOUNTABLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The evidence that a member's data is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl fmt::Display for DataLoss {
 impl DataLoss {
     /// Whether this evidence proves that the member once had data, even if it never published its URLs. A learner that
     /// loses acknowledged entries can never start again under its ID.
-    pub(in crate::plan) fn implies_earlier_data(self) -> bool {
+    pub(in crate::plan) fn proves_member_had_data(self) -> bool {
         let causes = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
         matches!(self, Self::Said(cause) if causes.contains(&cause))
     }
@@ -97,7 +97,7 @@ pub(in crate::plan) fn detect_data_loss(
         return Some(DataLoss::VolumeReplaced);
     }
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
-    if is_volume_unmountable(pod, claim) && silent(UNMOUNTABLE_TIMEOUT) {
+    if is_volume_unmountable(pod, claim) && silent(VOLUME_MOUNT_TIMEOUT) {
         return Some(DataLoss::VolumeUnreachable);
     }
     // The last exit is irrelevant once the container runs again.
@@ -108,7 +108,7 @@ pub(in crate::plan) fn detect_data_loss(
     let again = pod.restarts > 0 || is_crash_looping(pod);
     match last_exit_cause(pod).filter(|_| again)? {
         ExitCause::LeftBehind => {
-            runs_cluster_release(observed, pod).then_some(DataLoss::NewerFormat)
+            runs_newest_minor_release(observed, pod).then_some(DataLoss::NewerFormat)
         }
         cause => cause.tell_of_a_loss().then_some(DataLoss::Said(cause)),
     }
@@ -116,7 +116,7 @@ pub(in crate::plan) fn detect_data_loss(
 
 /// Whether the cluster has quorum and no member runs a later minor release of etcd than `pod`. If so, an error in `pod`
 /// that its etcd release is too old must come from the data on its volume, not from the cluster.
-fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
+fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberReport| {
         it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))

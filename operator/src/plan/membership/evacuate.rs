@@ -52,7 +52,7 @@ pub(in crate::plan) fn evacuate(cluster: &Cluster<'_>) -> RuleOutcome {
 }
 
 /// Whether a voter is serving from a deleted PVC.
-pub(in crate::plan) fn is_evacuating(cluster: &Cluster<'_>) -> bool {
+pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_to_replace(cluster).is_some()
 }
 
@@ -64,12 +64,12 @@ pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
         serves_from_deleted_claim(cluster, *ordinal, member) == Some(false)
     };
     let may_go = cluster.voters().filter(|voter| !stays(voter)).count();
-    is_evacuating(cluster) && cluster.members.len() <= size.saturating_add(may_go)
+    has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
 /// Returns an interim desired state if scaling to 0 now would lose data on a deleted PVC, and otherwise `None`. The
 /// size of that state is the number of voters with intact PVCs, but at least 1.
-pub(in crate::plan) fn desired_before_stop(
+pub(in crate::plan) fn interim_desired_state(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Desired> {

@@ -17,28 +17,28 @@ use crate::{
 };
 
 /// Returns the external members whose removal the user has not approved.
-fn staying_members<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
+fn remaining_externals<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
     cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
 /// Whether the remaining healthy external members are a quorum without this operator's members.
 pub(in crate::plan) fn have_own_quorum(cluster: &Cluster<'_>) -> bool {
-    let healthy = staying_members(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    let healthy = remaining_externals(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     healthy.count() >= quorum(cluster.gate.voter_count())
 }
 
 /// Whether promoting another managed member would leave the external members of a joined cluster without their own
 /// quorum.
 pub(in crate::plan) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
-    let healthy = staying_members(cluster).filter(|it| cluster.gate.is_healthy(it.id));
-    let is_guest = cluster.observed.status.guest && staying_members(cluster).next().is_some();
+    let healthy = remaining_externals(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    let is_guest = cluster.observed.status.guest && remaining_externals(cluster).next().is_some();
     is_guest && healthy.count() < quorum(cluster.gate.voter_count() + 1)
 }
 
 /// Removes the next external member that the user approved for removal: unhealthy ones first, the leader last. A
 /// healthy one stays until the managed voters are healthy. If all are to leave, it also waits for resizing to end.
-pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
     let next =
@@ -47,7 +47,7 @@ pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcom
         return RuleOutcome::Settled;
     };
     let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
-    if is_healthy && staying_members(cluster).next().is_none() && cluster.is_resizing() {
+    if is_healthy && remaining_externals(cluster).next().is_none() && cluster.is_resizing() {
         return RuleOutcome::Settled;
     }
     let mut ours = cluster.voters();

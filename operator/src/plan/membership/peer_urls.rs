@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Updates the next member's peer URL, the leader's last.
-pub(in crate::plan) fn update_next_url(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
         // External members cannot follow a change of scheme.

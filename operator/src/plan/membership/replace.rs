@@ -31,7 +31,7 @@ pub(in crate::plan) fn remove_member_with_lost_data(
         let had_data = member.has_started()
             || cluster.is_seeded(member)
             || (!member.learner && answers(member.id))
-            || loss.implies_earlier_data();
+            || loss.proves_member_had_data();
         had_data.then_some((*ordinal, *member, loss))
     });
     let mut waiting = None;

@@ -23,7 +23,7 @@ const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let desired = cluster.desired;
     // Replacing a member whose PVC was deleted already removes the surplus member.
-    if cluster.voter_count() <= desired.size || evacuate::is_evacuating(cluster) {
+    if cluster.voter_count() <= desired.size || evacuate::has_voter_on_deleted_pvc(cluster) {
         return RuleOutcome::Settled;
     }
     if let Some(waiting) = fence::wait_while_fenced(cluster)
@@ -75,7 +75,7 @@ fn choose_member_to_remove<'a>(
     let highest = cluster.voters().last();
     let too_many = silent.iter().rev().find(|it| it.0 >= desired.size);
     let Some(silent) = too_many.or(silent.last()).copied() else { return Ok(highest) };
-    let costs_much = would_lose_fault_tolerance(cluster) || would_lose_needed_copy(cluster);
+    let costs_much = would_lose_fault_tolerance(cluster) || would_leave_too_few_copies(cluster);
     if too_many.is_some() || !costs_much {
         return Ok(if too_many.is_some() { Some(silent) } else { highest });
     }
@@ -102,7 +102,7 @@ fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
 
 /// Whether removing a healthy member would leave fewer healthy copies of the data than the desired size. An unreachable
 /// member may have lost its copy.
-fn would_lose_needed_copy(cluster: &Cluster<'_>) -> bool {
+fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     cluster.gate.healthy_count() <= size
 }

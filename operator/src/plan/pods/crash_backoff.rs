@@ -18,7 +18,7 @@ use crate::{
 /// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
 const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
 /// A container that is still down this long after its exit is in back-off.
-const MAX_RESTART_DELAY: SignedDuration = SignedDuration::from_secs(3);
+const BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// A scheduled pod without an IP address at this age may be in the kubelet's volume back-off. Creation times have
 /// one-second resolution.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(2);
@@ -76,7 +76,7 @@ fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let waits = match &pod.trouble {
         Some(_) => data_loss::is_crash_looping(pod),
         None => {
-            exit.finished.is_some_and(|finished| now.duration_since(finished) >= MAX_RESTART_DELAY)
+            exit.finished.is_some_and(|finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY)
         }
     };
     let killed = KILLED_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";

@@ -75,7 +75,7 @@ pub(in crate::plan) fn stop_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
 
 /// Finds the member that an annotation entry names, or returns why it cannot be fenced.
 fn find_fenceable<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Member), String> {
-    let (ordinal, id) = parse_entry(cluster.desired, name);
+    let (ordinal, id) = parse_fence_entry(cluster.desired, name);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member")?;
     if id == Some(INVALID_MEMBER_ID) {
@@ -153,7 +153,7 @@ pub(in crate::plan) fn is_config_fenced(
 }
 
 fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
-    let mut names = desired.fenced.iter().map(|name| parse_entry(desired, name));
+    let mut names = desired.fenced.iter().map(|name| parse_fence_entry(desired, name));
     names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
 }
 
@@ -162,7 +162,7 @@ const INVALID_MEMBER_ID: u64 = 0;
 
 /// Parses an annotation entry into an ordinal and a member ID: `demo-1` or `1`, optionally followed by `/ID` to exclude
 /// a later replacement.
-fn parse_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
+fn parse_fence_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
     let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
     (ordinal, id.map(|id| parse_member_id(id).unwrap_or(INVALID_MEMBER_ID)))

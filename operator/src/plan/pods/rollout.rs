@@ -46,7 +46,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
             return observed.report_of(member.id).is_none();
         }
         let is_unhealthy =
-            unhealthy.contains(&member.id) && !is_running_but_unreported(observed, ordinal, pod);
+            unhealthy.contains(&member.id) && !is_pod_status_stale(observed, ordinal, pod);
         let others_are_healthy = unhealthy.iter().all(|id| *id == member.id);
         let idle = !pod.ready && others_are_healthy && !is_rejoining(observed, member, pod, now);
         is_unhealthy
@@ -85,7 +85,7 @@ fn would_restart_help(
 ) -> bool {
     pod.misconfigured
         || pod.restart_asked
-        || template::predates_template(observed, pod)
+        || template::differs_from_synced_template(observed, pod)
         || !effective_spec::keeps_template(desired, observed, now)
 }
 
@@ -120,7 +120,7 @@ pub(in crate::plan) fn restart_broken_without_quorum(
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
         template::is_outdated(desired, pod)
             && !is_on_deleted_empty_claim(desired, observed, **ordinal)
-            && !is_running_but_unreported(observed, **ordinal, pod)
+            && !is_pod_status_stale(observed, **ordinal, pod)
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
             && would_restart_help(desired, observed, pod, now)
     })?;
@@ -159,7 +159,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
             return RuleOutcome::Wait(waiting);
         }
-        if let Some(why) = release_blocker(cluster) {
+        if let Some(why) = rollout_start_blocker(cluster) {
             return wait(why);
         }
     }
@@ -168,7 +168,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let keeps_version = pod.is_some_and(|pod| template::is_manual_restart(cluster.observed, pod));
     let unready = || {
         let unsaved =
-            upgrade_backup_blocker(cluster.observed).or_else(|| version_record_blocker(cluster));
+            upgrade_backup_blocker(cluster.observed).or_else(|| rejected_write_blocker(cluster));
         unsaved.or_else(|| downgrade_blocker(cluster)).filter(|_| !keeps_version)
     };
     if let Some(why) = disruption_blocker(cluster).or_else(unready) {
@@ -190,7 +190,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
 
 /// Returns what a rollout waits for, if anything: either other clusters are ahead in the queue for a new operator
 /// release, or external members block a change of the etcd version.
-fn release_blocker(cluster: &Cluster<'_>) -> Option<String> {
+fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
         format!("it is this cluster's turn to be updated for the new operator release: {ahead}")
@@ -205,7 +205,7 @@ pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
 }
 
 /// Whether the member responds although the kubelet has not yet reported its pod as running.
-fn is_running_but_unreported(observed: &Observed, ordinal: u32, pod: &PodView) -> bool {
+fn is_pod_status_stale(observed: &Observed, ordinal: u32, pod: &PodView) -> bool {
     !pod.running && observed.report_by_ordinal(ordinal).is_some()
 }
 
@@ -236,8 +236,8 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
         runs.is_some_and(|runs| runs.is_later_minor_than(version))
     });
     let is_prepared = database_format::downgrade_target(observed).is_some()
-        && database_format::incompatible_format(observed, version).is_none();
-    (all_upgraded && !is_prepared).then(|| database_format::describe_format_wait(version))
+        && database_format::too_new_storage_version(observed, version).is_none();
+    (all_upgraded && !is_prepared).then(|| database_format::describe_downgrade_wait(version))
 }
 
 /// Returns the condition to wait for while the backup that precedes a minor version change is incomplete.
@@ -250,7 +250,7 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
 
 /// Returns what a minor upgrade waits for if Kubernetes rejects the operator's writes. The operator must be able to
 /// record the new etcd version on the PVCs, because a cluster that adopts them relies on that record.
-fn version_record_blocker(cluster: &Cluster<'_>) -> Option<String> {
+fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;

@@ -78,7 +78,7 @@ pub(in crate::plan) fn deleted_claim_advice(
     now: Timestamp,
 ) -> Advice {
     let revision = observed.revision_from_metrics(ordinal);
-    let stored = stored_revision(observed);
+    let stored = backed_up_revision(observed);
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
     let Some((stored, restore)) = stored.zip(restore_latest_request(observed, now)) else {
         let message = save_data_advice(desired, observed, ordinal);
@@ -155,7 +155,7 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
-    let stored = stored_revision(observed);
+    let stored = backed_up_revision(observed);
     let stored =
         stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
     Some(format!(
@@ -194,7 +194,7 @@ fn unresponsive_voter_advice(
 
 fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let stored = stored_revision(observed);
+    let stored = backed_up_revision(observed);
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
@@ -223,8 +223,8 @@ fn advice_without_survivor(
     now: Timestamp,
 ) -> Advice {
     let restore = restore_latest_request(observed, now);
-    let any = restore_request_for("BACKUP", observed, now);
-    let revision = stored_revision(observed).filter(|_| is_archived_revision_known(observed));
+    let any = current_outage_request("BACKUP", observed, now);
+    let revision = backed_up_revision(observed).filter(|_| is_archived_revision_known(observed));
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
@@ -267,7 +267,7 @@ fn advice_with_survivor(
     let revision = observed.revision_from_metrics(survivor.ordinal);
     let restorable = RestorableRevisions::from_copies(DataCopies {
         volumes: revision.into_iter().collect(),
-        ..copies_in_store(observed)
+        ..backup_store_revisions(observed)
     });
     let start = format!("{}if they cannot be brought back", recovery_warnings(desired, observed));
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
@@ -300,12 +300,12 @@ fn advice_with_survivor(
 }
 
 /// Returns the highest revision that the backup store is known to have.
-fn stored_revision(observed: &Observed) -> Option<i64> {
-    RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store()
+fn backed_up_revision(observed: &Observed) -> Option<i64> {
+    RestorableRevisions::from_copies(backup_store_revisions(observed)).highest_in_store()
 }
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
-fn copies_in_store(observed: &Observed) -> DataCopies {
+fn backup_store_revisions(observed: &Observed) -> DataCopies {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
@@ -330,12 +330,12 @@ fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approva
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
     let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
-    Some(restore_request_for(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
+    Some(current_outage_request(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
 }
 
 /// Returns a `restore` annotation for `target` that is valid only during the current outage. A user who applies it late
 /// therefore cannot roll back a cluster that serves again.
-fn restore_request_for(target: &str, observed: &Observed, now: Timestamp) -> Approval {
+fn current_outage_request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 

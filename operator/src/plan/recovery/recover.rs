@@ -42,10 +42,10 @@ use crate::{
 
 /// A survivor that has run this long without a leader was started without `force-new-cluster`. With the flag, it leads
 /// within two seconds.
-const ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// If a survivor runs this long without serving, it started before `force-new-cluster` was in its configuration.
-const SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
 const NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
@@ -176,13 +176,13 @@ fn restart_with_force_flag(
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
     let ran = pod.started.map(|started| now.duration_since(started));
     let is_old = match (observed.report_of(id), ran) {
-        (Some(report), Some(ran)) => report.leader.is_none() && ran >= ELECTION_TIMEOUT,
+        (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
-            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVING_TIMEOUT)
+            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
         }
         // The configuration may need something that only the current pod template has, such as a mount.
-        (None, None) => template::predates_template(observed, pod),
+        (None, None) => template::differs_from_synced_template(observed, pod),
         (Some(_), None) => false,
     };
     restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
@@ -252,7 +252,7 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
 
 /// Makes the kubelet refresh the configuration file of a survivor whose pod cannot be restarted. The old file has
 /// `force-new-cluster`, so a container crash would remove the members that have joined since the recovery.
-pub(in crate::plan) fn refresh_forced_config(
+pub(in crate::plan) fn refresh_survivor_config(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Task> {

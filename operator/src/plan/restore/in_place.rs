@@ -67,7 +67,7 @@ pub(in crate::plan) fn plan(
         // Members that were stopped for the restore must not restart because of a transient API error.
         return Some(restore::restoring_plan(None, view.source.clone().err(), false));
     }
-    let source = approved_source(desired, observed)?;
+    let source = ready_restore_source(desired, observed)?;
     if runs {
         if source.unsaved
             && let Some(keep) = recover::retain_deleted_volume(desired, observed, None)
@@ -151,7 +151,7 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
 }
 
 /// Returns the source of the restore if the members may be stopped: the pre-restore backup is done and nothing blocks.
-pub(in crate::plan) fn approved_source<'a>(
+pub(in crate::plan) fn ready_restore_source<'a>(
     desired: &Desired,
     observed: &'a Observed,
 ) -> Option<&'a RestoreSource> {

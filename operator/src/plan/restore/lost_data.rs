@@ -33,10 +33,10 @@ pub(in crate::plan) fn wait_for_new_request(
         let problem = format!("{member}: {SAVE_DATA_FIRST_HINT}");
         return Some(restore::restoring_plan(None, Some(problem), true));
     }
-    if has_new_request(observed, pod) {
+    if has_retry_request(observed, pod) {
         return None;
     }
-    let request = request_timestamp(observed, pod)
+    let request = retry_request_time(observed, pod)
         .map(|time| outage_restore_request(&source.backup, observed, time));
     let advice = request
         .iter()
@@ -55,7 +55,7 @@ pub(in crate::plan) fn wait_for_new_request(
 
 /// Whether the restored data is lost, and the user has asked to restore it again.
 pub(in crate::plan) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool {
-    detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_new_request(observed, pod))
+    detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_retry_request(observed, pod))
 }
 
 /// Returns the IDs of the restored cluster and its member, if the configuration names that member.
@@ -99,13 +99,13 @@ fn detect_lost_restore<'a>(
     (is_lost && observed.report_of(member).is_none()).then_some((source, pod))
 }
 
-fn has_new_request(observed: &Observed, pod: Option<&PodView>) -> bool {
+fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     let requested = observed.restore_request.as_ref().and_then(|it| it.outage);
-    requested.is_some() && requested == request_timestamp(observed, pod)
+    requested.is_some() && requested == retry_request_time(observed, pod)
 }
 
 /// Returns the timestamp that a new restore request must name: the later of the pod's creation and the outage's start.
 /// If the operator's clock is ahead, a request with the creation time would seem to be for an earlier outage.
-fn request_timestamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
+fn retry_request_time(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

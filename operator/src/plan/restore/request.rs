@@ -17,11 +17,11 @@ use crate::{
 };
 
 /// The time that the user has to fix a problem that blocks a restore request, such as a volume that is too small.
-const BLOCKED_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// The maximum time that a restore request may stay pending. Covers the pre-restore backup, which is retried for an
 /// hour, and a paused cluster.
-const PENDING_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
+const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
 /// How far the outage start in a restore request may differ from the one in the status. They can differ because the
 /// operator may recommend the request before the status records the outage.
@@ -118,10 +118,10 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     let exceeds = |since: &Option<Time>, limit| {
         since.as_ref().is_some_and(|it| now.duration_since(it.0) > limit)
     };
-    if exceeds(&recorded.blocked_since, BLOCKED_TIMEOUT) {
+    if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
-        return Some(format!("it was blocked for {} minutes ({why})", BLOCKED_TIMEOUT.as_mins()));
+        return Some(format!("it was blocked for {} minutes ({why})", BLOCKED_REQUEST_TIMEOUT.as_mins()));
     }
-    exceeds(&recorded.requested_at, PENDING_TIMEOUT)
-        .then(|| format!("it did not start within {} hours", PENDING_TIMEOUT.as_hours()))
+    exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT)
+        .then(|| format!("it did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))
 }

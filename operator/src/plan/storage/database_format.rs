@@ -8,12 +8,12 @@ pub(in crate::plan) fn downgrade_target(observed: &Observed) -> Option<EtcdVersi
 }
 
 /// Describes the condition that a downgrade to `to` waits for.
-pub(in crate::plan) fn describe_format_wait(to: EtcdVersion) -> String {
+pub(in crate::plan) fn describe_downgrade_wait(to: EtcdVersion) -> String {
     format!("every database has the format of {}.{}", to.major, to.minor)
 }
 
 /// Returns the storage format of a member's database, if any database is too new for etcd `version` to start on.
-pub(in crate::plan) fn incompatible_format(
+pub(in crate::plan) fn too_new_storage_version(
     observed: &Observed,
     version: EtcdVersion,
 ) -> Option<EtcdVersion> {

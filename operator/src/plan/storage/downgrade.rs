@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 
-use super::database_format::{describe_format_wait, downgrade_target, incompatible_format};
+use super::database_format::{describe_downgrade_wait, downgrade_target, too_new_storage_version};
 use crate::{
     observe::Observed,
     plan::{
@@ -50,7 +50,7 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
         None if downgrade_target(observed).is_none() => {
             return RuleOutcome::Act(Action::EnableDowngrade { to });
         }
-        None => describe_format_wait(to),
+        None => describe_downgrade_wait(to),
     };
     RuleOutcome::Wait(Waiting::Rollout {
         change: Some(change),
@@ -77,5 +77,5 @@ pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> b
     // The databases of external members are not prepared, and a new member of the earlier release could not join them.
     let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
     (has_started || all_answer && !has_external)
-        && incompatible_format(observed, downgrade.to).is_none()
+        && too_new_storage_version(observed, downgrade.to).is_none()
 }
