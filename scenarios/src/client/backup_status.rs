@@ -12,7 +12,7 @@ use simulator::{etcd::Disk, kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS}
 
 use super::{
     BACKUP_PVC_NAME, Context, User, UserResult, backup_files::has_file, kubernetes_error,
-    manual_edits::BACKUPS,
+    manual_edits::ETCD_BACKUPS,
 };
 
 /// Annotation on the backup taken before an in-place restore. It holds the old cluster ID and the backup being
@@ -24,7 +24,7 @@ impl User {
         if self.world.adapter().is_some() {
             return Ok(Vec::new());
         }
-        let objects = match self.simulated_backups() {
+        let objects = match self.read_simulated_backups() {
             Some(objects) => objects,
             None => self.list_backups().await?,
         };
@@ -33,7 +33,7 @@ impl User {
     }
 
     async fn list_backups(&self) -> UserResult<Vec<Arc<Value>>> {
-        let found = match self.api(BACKUPS).list(&ListParams::default()).await {
+        let found = match self.api(ETCD_BACKUPS).list(&ListParams::default()).await {
             Ok(found) => found.items,
             // This operator release has no EtcdBackup CRD.
             Err(Error::Api(status)) if status.code == 404 => Vec::new(),
@@ -63,7 +63,7 @@ impl User {
     }
 
     /// Reads the EtcdBackups directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
-    fn simulated_backups(&self) -> Option<Vec<Arc<Value>>> {
+    fn read_simulated_backups(&self) -> Option<Vec<Arc<Value>>> {
         self.world.kubernetes()?.with_api(|api| {
             let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdBackup")?;
             Some(api.list(&kind, Some(NAMESPACE)))
@@ -75,7 +75,7 @@ impl User {
             let phase = it["status"]["phase"].as_str().unwrap_or_default();
             ["Completed", "Failed"].contains(&phase)
         };
-        self.simulated_backups().is_some_and(|all| !all.iter().all(has_ended))
+        self.read_simulated_backups().is_some_and(|all| !all.iter().all(has_ended))
     }
 
     /// Whether the snapshot at `location` exists, or `None` if the store cannot be inspected.

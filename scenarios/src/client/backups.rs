@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     Cluster, Context, User, UserResult, kubernetes_error,
-    manual_edits::{BACKUPS, CLUSTERS, PVCS, merge_patch},
+    manual_edits::{ETCD_BACKUPS, ETCD_CLUSTERS, PVCS, merge_patch},
 };
 
 /// The key that is written before each backup is requested.
-const MARKER_KEY: &str = "scenarios/backed-up";
+const BACKUP_MARKER_KEY: &str = "scenarios/backed-up";
 
 /// How long an etcd request is retried, since the cluster may briefly have no leader.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -78,33 +78,35 @@ impl User {
     }
 
     pub(super) async fn patch_cluster(&self, name: &str, patch: Value) -> WorldResult {
-        merge_patch(&self.api(CLUSTERS), name, &patch).await.context("patch the EtcdCluster")
+        merge_patch(&self.api(ETCD_CLUSTERS), name, &patch).await.context("patch the EtcdCluster")
     }
 
     /// Writes the marker key, then creates an EtcdBackup.
     pub(crate) async fn request_backup(&self, cluster: &Cluster) -> WorldResult {
         self.ensure_backup_pvc().await?;
         let content = self.world.clock().elapsed().as_millis().to_string();
-        self.put_marker(content.clone()).await?;
+        self.put_backup_marker(content.clone()).await?;
         let name = format!("backup-{content}");
         let backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
             "spec": {"clusterRef": {"name": cluster.name}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}},
         });
-        create_if_absent(&self.api(BACKUPS), backup, "create the EtcdBackup").await?;
+        create_if_absent(&self.api(ETCD_BACKUPS), backup, "create the EtcdBackup").await?;
         *self.last_backup.lock() = Some(RequestedBackup { name, content });
         Ok(())
     }
 
-    async fn put_marker(&self, value: String) -> WorldResult {
-        self.with_etcd(async |client| client.put(MARKER_KEY, value.clone(), None).await.map(drop))
-            .await
+    async fn put_backup_marker(&self, value: String) -> WorldResult {
+        self.retry_etcd(async |client| {
+            client.put(BACKUP_MARKER_KEY, value.clone(), None).await.map(drop)
+        })
+        .await
     }
 
     /// Overwrites the marker key, then requests an in-place restore of the latest backup.
     pub(crate) async fn restore_latest_backup(&self, cluster: &Cluster) -> WorldResult {
         let backup = self.last_backup.lock().clone().map(|backup| backup.name);
-        self.put_marker("spoilt".to_owned()).await?;
+        self.put_backup_marker("spoilt".to_owned()).await?;
         self.request_restore(&cluster.name, &backup.unwrap_or_default()).await
     }
 
@@ -126,18 +128,18 @@ impl User {
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {
-        let found = self.api(CLUSTERS).get(name).await.context("read the EtcdCluster")?;
+        let found = self.api(ETCD_CLUSTERS).get(name).await.context("read the EtcdCluster")?;
         Ok(found.data["status"]["clusterID"].as_str().unwrap_or_default().to_owned())
     }
 
     /// Returns the `spec.bootstrap` that restores the latest requested backup.
-    pub(crate) fn bootstrap_from_backup(&self) -> Option<Value> {
+    pub(crate) fn backup_bootstrap_spec(&self) -> Option<Value> {
         let backup = self.last_backup.lock().clone()?;
         Some(json!({"restore": {"backupRef": {"name": backup.name}}}))
     }
 
     /// Returns the `spec.bootstrap` that restores the last write in the backup store.
-    pub(crate) fn bootstrap_from_log(&self, cluster: &str) -> Value {
+    pub(crate) fn log_bootstrap_spec(&self, cluster: &str) -> Value {
         let of = format!("{}/{cluster}", self.namespace);
         json!({"restore": {"cluster": of, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}}})
     }
@@ -147,7 +149,7 @@ impl User {
         let Some(backup) = self.last_backup.lock().clone() else {
             return Ok(Some("no backup was requested".to_owned()));
         };
-        let found = self.api(BACKUPS).get(&backup.name).await.context("read the EtcdBackup")?;
+        let found = self.api(ETCD_BACKUPS).get(&backup.name).await.context("read the EtcdBackup")?;
         let status = &found.data["status"];
         let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
         let (phase, message) = (text("phase"), text("message"));
@@ -159,20 +161,22 @@ impl User {
     pub(crate) async fn check_backup_readable(&self) -> UserResult<Option<String>> {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {
-            let response = client.get(MARKER_KEY, None).await?;
+            let response = client.get(BACKUP_MARKER_KEY, None).await?;
             let value = response.kvs().first().map(|it| it.value().to_vec());
             Ok(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
         };
-        let found = self.with_etcd(read).await?;
+        let found = self.retry_etcd(read).await?;
         Ok((found != expected).then(|| {
             let found = found.as_deref().unwrap_or("nothing").to_owned();
             let expected = expected.as_deref().unwrap_or("nothing");
-            format!("{MARKER_KEY} is {found}, but was {expected} when the backup was requested")
+            format!(
+                "{BACKUP_MARKER_KEY} is {found}, but was {expected} when the backup was requested"
+            )
         }))
     }
 
     /// Runs `request` on a new etcd client, retrying until it succeeds or `RETRY_TIMEOUT` passes.
-    pub(super) async fn with_etcd<T>(
+    pub(super) async fn retry_etcd<T>(
         &self,
         request: impl AsyncFn(&mut Etcd) -> Result<T, etcd_client::Error>,
     ) -> UserResult<T> {

@@ -73,12 +73,12 @@ pub(crate) fn second_cluster_name(name: &str) -> String {
 /// Raises the quota of a joining cluster, because the external cluster uses etcd's default.
 pub(super) fn raise_quota_for_join(spec: &mut Value) {
     if spec.pointer("/bootstrap/join").is_some() {
-        raise_quota(spec);
+        raise_backend_quota(spec);
     }
 }
 
 /// Raises the backend quota in `spec` from the scenario default of 1 GiB to etcd's default of 2 GiB.
-pub(super) fn raise_quota(spec: &mut Value) {
+pub(super) fn raise_backend_quota(spec: &mut Value) {
     let quota = spec.pointer_mut("/options/quotaBackendBytes");
     if let Some(quota) = quota.filter(|it| **it == DEFAULT_QUOTA_BYTES) {
         *quota = json!(ETCD_DEFAULT_QUOTA_BYTES);

@@ -32,7 +32,7 @@ pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
 /// The time that the operator gets to notice members that were added by hand.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(300);
+const VOTER_WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
     /// Bootstraps an external etcd cluster and waits until it serves requests.
@@ -42,7 +42,8 @@ impl User {
         });
         let initial = members.collect::<Vec<_>>().join(",");
         self.apply_external_members(cluster, size, &initial, "new").await?;
-        self.with_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop)).await
+        self.retry_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop))
+            .await
     }
 
     pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
@@ -86,9 +87,9 @@ impl User {
     pub(crate) async fn add_external_members(&self, cluster: &Cluster, size: u32) -> WorldResult {
         for ordinal in 0..size {
             let url = self.external_peer_url(ordinal);
-            let initial = self.with_etcd(async |client| add_learner(client, &url).await).await?;
+            let initial = self.retry_etcd(async |client| add_learner(client, &url).await).await?;
             self.apply_external_members(cluster, ordinal + 1, &initial, "existing").await?;
-            self.with_etcd(async |client| promote_learner(client, &url).await).await?;
+            self.retry_etcd(async |client| promote_learner(client, &url).await).await?;
         }
         self.await_external_voters(&cluster.name, size).await
     }
@@ -97,7 +98,7 @@ impl User {
     /// operator that cannot reach etcd does not know that stopping its own pods would cost those members their quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
-        while started.elapsed() < STATUS_TIMEOUT {
+        while started.elapsed() < VOTER_WAIT_TIMEOUT {
             let object = self.cluster_object(cluster).await?.unwrap_or_default();
             let members = object["status"]["members"].as_array().into_iter().flatten();
             let voters = members.filter(|it| it["learner"] != true);
@@ -110,7 +111,9 @@ impl User {
         }
         Err(WorldOperationError::Kubernetes {
             doing: "find the external members in status.members".to_owned(),
-            why: format!("the external members are not listed as voters after {STATUS_TIMEOUT:?}"),
+            why: format!(
+                "the external members are not listed as voters after {VOTER_WAIT_TIMEOUT:?}"
+            ),
         })
     }
 
@@ -118,7 +121,7 @@ impl User {
         if !self.endpoint.has_external_endpoint() {
             return Ok(Vec::new());
         }
-        if let Some(stored) = self.simulated_objects(EXTERNAL_ETCD_NAME) {
+        if let Some(stored) = self.read_simulated_objects(EXTERNAL_ETCD_NAME) {
             return Ok(self.external_cache.lock().read(stored, EXTERNAL_ETCD_NAME, None)?.1);
         }
         pods::list_members(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::{User, UserResult};
 
 /// The value size of each put. etcd's request limit is 1.5 MiB.
-const MEBIBYTE: usize = 1 << 20;
+const FILLER_VALUE_BYTES: usize = 1 << 20;
 const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
 /// etcd's error text when the quota is exceeded.
 const NO_SPACE_ERROR: &str = "database space exceeded";
@@ -32,7 +32,7 @@ impl User {
         let mut client = self.endpoint.open(0).await.map_err(WorldOperationError::Etcd)?;
         for number in 0..mebibytes {
             let key = format!("{FILLER_KEY_PREFIX}{number}");
-            match client.put(key, vec![b'.'; MEBIBYTE], None).await {
+            match client.put(key, vec![b'.'; FILLER_VALUE_BYTES], None).await {
                 Ok(_) => {}
                 Err(error) if error.to_string().contains(NO_SPACE_ERROR) => return Ok(()),
                 Err(error) => return Err(etcd_error(&error)),

@@ -16,19 +16,19 @@ use serde_json::{Value, json};
 
 use super::{
     Cluster, Context, User, UserResult,
-    manual_edits::{BACKUPS, PODS, merge_patch},
+    manual_edits::{ETCD_BACKUPS, PODS, merge_patch},
 };
 use crate::inputs::{Yaml, placeholder::PlaceholderValues};
 
 /// Placeholder values from earlier observations. They stay available after the cluster or its members are gone.
 #[derive(Debug, Default)]
-pub(super) struct PlaceholderHistory {
+pub(super) struct LastPlaceholderValues {
     uid: Option<String>,
     previous_uid: Option<String>,
     revision: i64,
 }
 
-impl PlaceholderHistory {
+impl LastPlaceholderValues {
     pub(super) fn observe(&mut self, observation: &Observation) {
         self.observe_uid(observation.resource.as_ref().map(|it| it.uid.as_str()));
         self.revision = observation.members().map(|it| it.revision).max().unwrap_or(self.revision);
@@ -126,7 +126,7 @@ impl User {
 
     /// Returns the EtcdCluster as JSON, if it exists.
     pub(crate) async fn cluster_object(&self, name: &str) -> UserResult<Option<Arc<Value>>> {
-        if let Some(stored) = self.simulated_objects(name) {
+        if let Some(stored) = self.read_simulated_objects(name) {
             return Ok(stored.cluster);
         }
         let found = self.clusters_api().get_opt(name).await.context("read the EtcdCluster")?;
@@ -135,7 +135,7 @@ impl User {
 
     /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
     pub(crate) async fn completed_backups(&self, cluster: &str) -> UserResult<Vec<Value>> {
-        let found = self.api(BACKUPS).list(&ListParams::default()).await;
+        let found = self.api(ETCD_BACKUPS).list(&ListParams::default()).await;
         let found = found.context("list the EtcdBackups")?;
         let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
         backups.retain(|it| {

@@ -27,9 +27,10 @@ pub(crate) const SECRETS: ResourceType = ("", "v1", "Secret", "secrets");
 pub(crate) const SERVICES: ResourceType = ("", "v1", "Service", "services");
 pub(super) const PODS: ResourceType = ("", "v1", "Pod", "pods");
 pub(super) const PVCS: ResourceType = ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
-pub(super) const CLUSTERS: ResourceType =
+pub(super) const ETCD_CLUSTERS: ResourceType =
     ("etcd.etcd.io", "v1alpha1", "EtcdCluster", "etcdclusters");
-pub(super) const BACKUPS: ResourceType = ("etcd.etcd.io", "v1alpha1", "EtcdBackup", "etcdbackups");
+pub(super) const ETCD_BACKUPS: ResourceType =
+    ("etcd.etcd.io", "v1alpha1", "EtcdBackup", "etcdbackups");
 pub(super) const RESOURCE_QUOTAS: ResourceType = ("", "v1", "ResourceQuota", "resourcequotas");
 pub(super) const LIMIT_RANGES: ResourceType = ("", "v1", "LimitRange", "limitranges");
 pub(crate) const DISRUPTION_BUDGETS: ResourceType =
@@ -73,7 +74,7 @@ impl User {
     }
 
     /// Deletes the PVCs that the cluster's pods use, regardless of their owner.
-    pub(crate) async fn delete_claims(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn delete_member_pvcs(&self, cluster: &str) -> WorldResult {
         let (kube, namespace) = (self.world.kube(), self.namespace.as_str());
         let members = pods::list_members(kube.clone(), namespace, cluster, self.world.adapter());
         for (pod, _) in members.await? {

@@ -85,7 +85,7 @@ pub struct User {
     has_label_service: Mutex<bool>,
     /// Whether the scenario writes too much data for the default quota.
     pub(crate) writes_much: Mutex<bool>,
-    placeholders: Mutex<manifests::PlaceholderHistory>,
+    placeholders: Mutex<manifests::LastPlaceholderValues>,
     advice: Mutex<SimulatedUser>,
 }
 
@@ -174,7 +174,7 @@ impl User {
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
         let volume = self.backup_disk().filter(|_| self.is_backup_running());
         forbidden_acts.extend(volume.iter().flat_map(incomplete_backups));
-        forbidden_acts.extend(self.find_stray_pods(cluster).await?);
+        forbidden_acts.extend(self.find_non_member_pods(cluster).await?);
         let observation = Observation {
             at: self.elapsed(),
             resource,
@@ -211,7 +211,7 @@ impl User {
 
     async fn read_cluster_and_pods(&self, cluster: &str) -> UserResult<ClusterAndPods> {
         let adapter = self.world.adapter();
-        if let Some(stored) = self.simulated_objects(cluster) {
+        if let Some(stored) = self.read_simulated_objects(cluster) {
             return self.cache.lock().read(stored, cluster, adapter);
         }
         let kube = self.world.kube();

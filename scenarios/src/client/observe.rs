@@ -34,7 +34,7 @@ pub(super) struct StoredObjects {
 
 impl User {
     /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
-    pub(super) fn simulated_objects(&self, cluster: &str) -> Option<StoredObjects> {
+    pub(super) fn read_simulated_objects(&self, cluster: &str) -> Option<StoredObjects> {
         self.world.kubernetes()?.with_api(|api| {
             let (api_version, kind) = cluster_kind(self.world.adapter());
             let kind = api.resource_of_kind(api_version, kind)?;
@@ -49,7 +49,7 @@ impl User {
 
 impl StoredObjects {
     /// Whether `self` and `other` hold exactly the same versions of all objects.
-    fn is_same(&self, other: &Self) -> bool {
+    fn has_same_versions(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
             let pairs = || ours.iter().zip(theirs);
             ours.len() == theirs.len() && pairs().all(|(one, other)| Arc::ptr_eq(one, other))
@@ -77,7 +77,7 @@ impl ClusterCache {
         adapter: Option<&Adapter>,
     ) -> UserResult<ClusterAndPods> {
         if let Some((before, parsed)) = &self.last
-            && before.is_same(&stored)
+            && before.has_same_versions(&stored)
         {
             return Ok(parsed.clone());
         }
@@ -116,7 +116,7 @@ impl<T: DeserializeOwned> ParseCache<T> {
 }
 
 /// The maximum number of entries by which a healthy member may lag.
-const MAX_APPLY_LAG: u64 = 4;
+const MAX_APPLY_LAG_ENTRIES: u64 = 4;
 
 /// Returns the status that each pod's member would report if queried, computed from the in-process `snapshots`.
 pub(super) fn member_statuses(
@@ -131,7 +131,7 @@ pub(super) fn member_statuses(
     let newest = reachable.iter().flatten().max_by_key(|it| it.applied);
     let catches_up = |snapshot: &StatusSnapshot, newest: &StatusSnapshot| {
         let missing = newest.applied - snapshot.applied;
-        missing == 0 || missing <= MAX_APPLY_LAG && snapshot.members == newest.members
+        missing == 0 || missing <= MAX_APPLY_LAG_ENTRIES && snapshot.members == newest.members
     };
     let leads = |snapshot: &StatusSnapshot| {
         let mut leaders = reachable.iter().flatten().filter(|it| it.leader == it.id);

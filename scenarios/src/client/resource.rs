@@ -97,7 +97,7 @@ impl User {
             "spec": cluster.spec(),
         });
         if *self.writes_much.lock() {
-            super::cluster::raise_quota(&mut resource["spec"]);
+            super::cluster::raise_backend_quota(&mut resource["spec"]);
         }
         if let Some(image) = &self.image {
             resource["spec"]["image"] = json!(image);

@@ -9,7 +9,7 @@ use etcd_client::{CompactionOptions, DeleteOptions, GetOptions, KeyValue, PutOpt
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{BACKUP_PVC_NAME, Cluster, Context, User, UserResult, manual_edits::CLUSTERS};
+use super::{BACKUP_PVC_NAME, Cluster, Context, User, UserResult, manual_edits::ETCD_CLUSTERS};
 
 /// A key with a long lease, and two keys that are written in one transaction.
 const LEASED_KEY: &str = "scenarios/leased";
@@ -73,7 +73,8 @@ impl User {
         within: Span,
     ) -> WorldResult {
         self.ensure_backup_pvc().await?;
-        let found = self.api(CLUSTERS).get(&cluster.name).await.context("read the EtcdCluster")?;
+        let found =
+            self.api(ETCD_CLUSTERS).get(&cluster.name).await.context("read the EtcdCluster")?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
             "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
@@ -85,7 +86,7 @@ impl User {
     /// Records all keys as the restore target. First writes a leased key and a multi-key transaction, which client
     /// traffic does not produce.
     pub(crate) async fn record_restore_target(&self) -> WorldResult {
-        let recorded = self.with_etcd(async |client| {
+        let recorded = self.retry_etcd(async |client| {
             let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
             client.put(LEASED_KEY, "a", Some(PutOptions::new().with_lease(lease))).await?;
             let put = |key| TxnOp::put(key, "a", None);
@@ -108,7 +109,7 @@ impl User {
         let Some((at, then)) = recorded else {
             return Ok(Some("no restore target was recorded".to_owned()));
         };
-        let found = self.api(CLUSTERS).get(cluster).await.context("read the EtcdCluster")?;
+        let found = self.api(ETCD_CLUSTERS).get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!("status.backup.continuous is {status}")));
@@ -130,7 +131,7 @@ impl User {
         let Some(revision) = self.restore_target.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
         };
-        let wiped = self.with_etcd(async |client| {
+        let wiped = self.retry_etcd(async |client| {
             let all = DeleteOptions::new().with_all_keys();
             let deleted = client.delete("", Some(all)).await?;
             let last = deleted.header().map(|it| it.revision()).unwrap_or_default();
@@ -171,7 +172,7 @@ impl User {
         target: &RecordedTarget,
         exactly: bool,
     ) -> UserResult<Option<String>> {
-        let read = self.with_etcd(async |client| {
+        let read = self.retry_etcd(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
             let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), KeyState::from(kv)));
             let keys: BTreeMap<_, _> = keys.collect();

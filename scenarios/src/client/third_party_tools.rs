@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{
     Context, User, UserResult,
     backups::create_if_absent,
-    manual_edits::{BACKUPS, PODS, RESOURCE_QUOTAS, SERVICES, merge_patch},
+    manual_edits::{ETCD_BACKUPS, PODS, RESOURCE_QUOTAS, SERVICES, merge_patch},
     resource::force_apply,
 };
 
@@ -31,7 +31,7 @@ impl User {
     }
 
     pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
-        let backups = self.api(BACKUPS);
+        let backups = self.api(ETCD_BACKUPS);
         let found = backups.list(&ListParams::default()).await.context("list the EtcdBackups")?;
         for backup in found {
             let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
@@ -64,7 +64,7 @@ impl User {
         create_if_absent(&self.api(RESOURCE_QUOTAS), quota, "create the ResourceQuota").await
     }
 
-    pub(crate) async fn create_custom_service(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn create_user_service(&self, cluster: &str) -> WorldResult {
         let labels = json!({SELECTOR_LABEL: "yes"});
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
@@ -78,11 +78,14 @@ impl User {
     }
 
     /// Returns a violation for each ready pod that the user's Service selects but that is not a cluster member.
-    pub(super) async fn find_stray_pods(&self, cluster: &str) -> UserResult<Vec<ForbiddenAct>> {
+    pub(super) async fn find_non_member_pods(
+        &self,
+        cluster: &str,
+    ) -> UserResult<Vec<ForbiddenAct>> {
         if !*self.has_label_service.lock() {
             return Ok(Vec::new());
         }
-        let pods = match self.simulated_objects(cluster) {
+        let pods = match self.read_simulated_objects(cluster) {
             Some(stored) => stored.pods,
             None => {
                 let found = self.api(PODS).list(&ListParams::default()).await;

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A planner that has spent this long on one action or waiting reason without settling is stuck.
-const STUCK_TIMEOUT: Duration = Duration::from_secs(30);
+const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 
 /// Invariants that unrelated bugs can violate. Their failures are also grouped by the violation's evidence text.
 const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
@@ -89,14 +89,14 @@ pub(super) struct FailureContext {
     cluster: String,
     calls: Vec<DestructiveCall>,
     /// The action or waiting reason of the cluster's last plan, with its rule; `None` if the planner has settled.
-    step: Option<PlannerStep>,
+    step: Option<PlannerActivity>,
     /// The time spent on each step. It is reset when the planner settles, the user acts, or a fault begins or ends.
-    spent: BTreeMap<PlannerStep, Duration>,
+    spent: BTreeMap<PlannerActivity, Duration>,
     now: Duration,
 }
 
 /// The name of a planner action or waiting reason, and the planner rule that produced it.
-type PlannerStep = (String, Option<String>);
+type PlannerActivity = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
@@ -143,11 +143,11 @@ impl FailureContext {
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
-    /// Returns the step on which the planner spent the most time, if that is at least [`STUCK_TIMEOUT`]. The last step
+    /// Returns the step on which the planner spent the most time, if that is at least [`STUCK_PLANNER_THRESHOLD`]. The last step
     /// is not used, because a planner in a retry cycle stops at a different point in each seed.
-    fn stuck_step(&self) -> Option<PlannerStep> {
+    fn stuck_step(&self) -> Option<PlannerActivity> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
-        (*spent >= STUCK_TIMEOUT).then(|| step.clone())
+        (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())
     }
 }
 

@@ -112,7 +112,9 @@ impl<'a> FaultLog<'a> {
         let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
-            if self.take_injection(scheduled, step) && take_operator_kill(scheduled, &mut kills) {
+            if self.consume_injection(scheduled, step)
+                && consume_operator_kill(scheduled, &mut kills)
+            {
                 landings.landed += 1;
             } else if self.was_due(scheduled, index) {
                 landings.missed += 1;
@@ -123,7 +125,7 @@ impl<'a> FaultLog<'a> {
         landings
     }
 
-    fn take_injection(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
+    fn consume_injection(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
         let Some(began) = self.steps_began.get(step) else { return false };
         let fault = scheduled.fault.to_string();
         let found = self.injected.iter().position(|(at, what)| at >= began && *what == fault);
@@ -149,7 +151,7 @@ impl<'a> FaultLog<'a> {
 
 /// If `scheduled` kills the operator at a call, decrements that call's count in `kills`, or returns false if no such
 /// kill is left. Returns true in all other cases.
-fn take_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
+fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let Some(situation) =
         fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call))

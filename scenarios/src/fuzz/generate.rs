@@ -37,7 +37,7 @@ const HEAVY_TRAFFIC_PROBABILITY: f64 = 0.25;
 const LARGE_DATABASE_PROBABILITY: f64 = 0.07;
 
 /// The probability that the etcd backend quota is derived from the volume size.
-const VOLUME_QUOTA_PROBABILITY: f64 = 0.5;
+const QUOTA_FROM_VOLUME_PROBABILITY: f64 = 0.5;
 
 /// The probability of an in-place restore in a scenario whose theme does not require one.
 const IN_PLACE_RESTORE_PROBABILITY: f64 = 0.06;
@@ -47,7 +47,7 @@ const TLS_PROBABILITY: f64 = 0.15;
 const TLS_SWITCH_PROBABILITY: f64 = 0.1;
 
 /// The probability that a ResourceQuota or LimitRange temporarily rejects all new pods or PVCs.
-const RESOURCE_LIMIT_PROBABILITY: f64 = 0.15;
+const ADMISSION_BLOCK_PROBABILITY: f64 = 0.15;
 
 /// The probability of a step in which the user makes a mistake while no fault is active.
 const USER_ERROR_PROBABILITY: f64 = 0.06;
@@ -93,7 +93,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     if is_about(SideActivity::Tenant) {
         side_activity::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
     }
-    if happens("rules", RESOURCE_LIMIT_PROBABILITY) {
+    if happens("rules", ADMISSION_BLOCK_PROBABILITY) {
         side_activity::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
     }
     let drills = is_about(SideActivity::Drills)
@@ -127,7 +127,7 @@ fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
         volumes: theme.volumes,
         tls: theme.tls.unwrap_or_else(|| random.random_bool(TLS_PROBABILITY)),
         quota_follows: (theme.quota_follows)
-            .unwrap_or_else(|| random.random_bool(VOLUME_QUOTA_PROBABILITY) && !fills),
+            .unwrap_or_else(|| random.random_bool(QUOTA_FROM_VOLUME_PROBABILITY) && !fills),
     }
 }
 

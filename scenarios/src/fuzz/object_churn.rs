@@ -18,7 +18,7 @@ const COMPARED_KINDS: [&str; 6] = [
 ];
 
 /// Creation and deletion counts, by object or by kind.
-type Churn = BTreeMap<String, ChurnCount>;
+type ChurnCounts = BTreeMap<String, ChurnCount>;
 
 /// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.
 ///
@@ -50,7 +50,7 @@ pub fn churn_above_baseline(
     more
 }
 
-fn normalize_counts(churn: &Churn) -> Churn {
+fn normalize_counts(churn: &ChurnCounts) -> ChurnCounts {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
         let counts = COMPARED_KINDS.contains(&kind);
@@ -58,7 +58,7 @@ fn normalize_counts(churn: &Churn) -> Churn {
     })
 }
 
-fn sum_by_kind(churn: &Churn) -> Churn {
+fn sum_by_kind(churn: &ChurnCounts) -> ChurnCounts {
     sum_by_key(churn, |object| Some(kind_of(object).to_owned()))
 }
 
@@ -67,8 +67,8 @@ fn kind_of(object: &str) -> &str {
 }
 
 /// Sums the counts of objects that `name` maps to the same key. Objects that it maps to `None` are dropped.
-fn sum_by_key(churn: &Churn, name: impl Fn(&str) -> Option<String>) -> Churn {
-    let mut sums = Churn::new();
+fn sum_by_key(churn: &ChurnCounts, name: impl Fn(&str) -> Option<String>) -> ChurnCounts {
+    let mut sums = ChurnCounts::new();
     for (object, churn) in churn {
         if let Some(name) = name(object) {
             let sum = sums.entry(name).or_default();
@@ -90,7 +90,7 @@ fn mask_ids(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn counts_from(of: &[(&str, u64, u64)]) -> Churn {
+    fn counts_from(of: &[(&str, u64, u64)]) -> ChurnCounts {
         let counts = |created, deleted| ChurnCount { created, deleted };
         of.iter()
             .map(|&(name, created, deleted)| (name.to_owned(), counts(created, deleted)))

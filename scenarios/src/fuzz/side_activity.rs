@@ -107,7 +107,9 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
         }
         _ => return,
     };
-    let Some((step, healed)) = pick_step_with_faults(steps, random, is_change_step) else { return };
+    let Some((step, healed)) = pick_step_with_faults(steps, random, is_random_change_step) else {
+        return;
+    };
     let at = random.random_range(0..=last_wait_index(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.once()));
     step.instructions.insert(at, first.once());
@@ -135,7 +137,7 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
         return;
     };
     // Other steps delete the cluster or depend on a specific backup.
-    let fits = |step: &Step| is_change_step(step) && expects_running_members(step);
+    let fits = |step: &Step| is_random_change_step(step) && expects_running_members(step);
     let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
     let mut before = vec![CREATE_USER_SERVICE.once(), SCHEDULE_BACKUPS.with([Value::Span(every)])];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
@@ -155,7 +157,7 @@ fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
         .rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
 }
 
-fn is_change_step(step: &Step) -> bool {
+fn is_random_change_step(step: &Step) -> bool {
     step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
 }
 

@@ -17,7 +17,8 @@ pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     let is_drawn = |kind: &&Fault| kind.definition().is_drawn && kind.definition().odds > 0.0;
     for kind in kinds.iter().filter(is_drawn) {
-        let met = FaultCircumstance::ALL.into_iter().filter(|(_, it)| can_occur_in(kind, *it));
+        let met =
+            FaultCircumstance::ALL.into_iter().filter(|(_, it)| is_coverage_target(kind, *it));
         all.extend(met.map(|(name, _)| format!("{} {name}", kind.kind())));
         let calls = OperatorCall::ALL.into_iter();
         all.extend(calls.filter_map(|(_, call)| (kind.definition().meets)(call)));
@@ -27,7 +28,7 @@ pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
 
 /// Whether `fault` in the cluster state `circumstance` is a coverage target. A fault that targets a member needs an
 /// existing cluster. A fault that waits for an operator call is counted per call, not per cluster state.
-fn can_occur_in(fault: &Fault, circumstance: FaultCircumstance) -> bool {
+fn is_coverage_target(fault: &Fault, circumstance: FaultCircumstance) -> bool {
     let is_hit = fault.target().is_none() || circumstance != FaultCircumstance::NoCluster;
     is_hit && fault.trigger_call().is_none()
 }

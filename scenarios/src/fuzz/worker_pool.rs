@@ -50,7 +50,7 @@ impl WorkerPool {
         let (sender, receiver) = mpsc::channel();
         thread::scope(|scope| {
             let spawn = |sender: mpsc::Sender<TaskResult>| {
-                scope.spawn(|| self.drive_worker(&tasks, &over, sender))
+                scope.spawn(|| self.run_worker_loop(&tasks, &over, sender))
             };
             let workers: Vec<_> = vec![sender; self.jobs as usize].into_iter().map(spawn).collect();
             let mut continues = true;
@@ -73,7 +73,7 @@ impl WorkerPool {
         })
     }
 
-    fn drive_worker(
+    fn run_worker_loop(
         &self,
         tasks: &Mutex<impl Iterator<Item = Task>>,
         over: &AtomicBool,

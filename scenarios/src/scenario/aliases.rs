@@ -99,15 +99,15 @@ pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// Returns the older wording of a printed sentence, if it has one.
 pub(crate) fn older_wording(sentence: &str) -> Option<String> {
-    let matches =
-        aliases().filter_map(|(form, alias)| Some((form.len(), reword(sentence, form, alias)?)));
+    let matches = aliases()
+        .filter_map(|(form, alias)| Some((form.len(), rewrite_as_alias(sentence, form, alias)?)));
     // A slot matches any text, so the longest pattern is the right one.
     matches.max().map(|(_, text)| text)
 }
 
 /// Rewrites `sentence` from the pattern `form` to the pattern `alias`, keeping its slot values. Returns `None` if it
 /// does not match `form`.
-fn reword(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
+fn rewrite_as_alias(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
     let literals = |pattern: &'static str| pattern.split(['<', '>']).step_by(2);
     let mut pairs = literals(form).zip(literals(alias));
     let (from, to) = pairs.next()?;

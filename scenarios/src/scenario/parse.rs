@@ -21,7 +21,7 @@ use super::{
 pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let mut reader = ScenarioParser::default();
     for (index, line) in text.lines().enumerate() {
-        reader.parse_line(&Line { number: index + 1, text: line });
+        reader.parse_line(&SourceLine { number: index + 1, text: line });
     }
     reader.finish(text)
 }
@@ -56,12 +56,12 @@ fn strip_section_colon(mut words: Vec<Word>) -> Vec<Word> {
 }
 
 #[derive(Clone, Copy)]
-struct Line<'a> {
+struct SourceLine<'a> {
     number: usize,
     text: &'a str,
 }
 
-impl Line<'_> {
+impl SourceLine<'_> {
     fn to_diagnostic(self, message: impl Into<String>) -> Diagnostic {
         let indent = self.text.chars().take_while(|c| c.is_whitespace()).count();
         let length = self.text.trim().chars().count().max(1);
@@ -83,17 +83,17 @@ struct ScenarioParser<'a> {
     steps: Vec<Step>,
     finally: Vec<Expectation>,
     /// Each instruction with its line, for validating their order.
-    instructions: Vec<(Instruction, Line<'a>)>,
-    step_lines: Vec<Line<'a>>,
+    instructions: Vec<(Instruction, SourceLine<'a>)>,
+    step_lines: Vec<SourceLine<'a>>,
     diagnostics: Vec<Diagnostic>,
 }
 
 impl<'a> ScenarioParser<'a> {
-    fn reject(&mut self, line: &Line<'_>, message: impl Into<String>) {
+    fn reject(&mut self, line: &SourceLine<'_>, message: impl Into<String>) {
         self.diagnostics.push(line.to_diagnostic(message));
     }
 
-    fn parse_line(&mut self, line: &Line<'a>) {
+    fn parse_line(&mut self, line: &SourceLine<'a>) {
         let words = match split_words(line.text) {
             Ok(words) => strip_section_colon(words),
             Err(open) => {
@@ -130,7 +130,7 @@ impl<'a> ScenarioParser<'a> {
     }
 
     /// Switches section even though the `step` or `finally` line is invalid, so that later lines cause no extra errors.
-    fn enter_section_after_error(&mut self, line: &Line<'_>) {
+    fn enter_section_after_error(&mut self, line: &SourceLine<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();
         match first.as_str() {
@@ -140,7 +140,7 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    fn apply_statement(&mut self, statement: Statement, line: &Line<'a>) {
+    fn apply_statement(&mut self, statement: Statement, line: &SourceLine<'a>) {
         match statement {
             Statement::Cluster(cluster) => {
                 if self.cluster.replace(cluster).is_some() {
@@ -191,7 +191,7 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    fn start_step(&mut self, title: String, line: &Line<'a>) {
+    fn start_step(&mut self, title: String, line: &SourceLine<'a>) {
         if self.steps.iter().any(|step| step.title == title) {
             self.reject(line, format!("a step named \"{title}\" already exists"));
         }
@@ -200,7 +200,7 @@ impl<'a> ScenarioParser<'a> {
         self.step_lines.push(*line);
     }
 
-    fn add_instruction(&mut self, instruction: Instruction, line: &Line<'a>) {
+    fn add_instruction(&mut self, instruction: Instruction, line: &SourceLine<'a>) {
         self.instructions.push((instruction.clone(), *line));
         match (self.place, instruction) {
             (FileSection::End, Instruction::Expect(expectation)) => self.finally.push(expectation),
@@ -261,7 +261,7 @@ impl<'a> ScenarioParser<'a> {
             }
         }
         let number = text.lines().count().max(1);
-        let last = Line { number, text: text.lines().last().unwrap_or_default() };
+        let last = SourceLine { number, text: text.lines().last().unwrap_or_default() };
         if self.cluster.is_none() {
             let message = "the file ends without a line `cluster NAME: size SIZE, version VERSION`";
             self.reject(&last, message);

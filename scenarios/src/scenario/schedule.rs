@@ -3,9 +3,9 @@
 pub use crate::compat::scenario_schedule::*;
 use chaos::Span;
 
-const MINUTE: u64 = 60_000;
-const HOUR: u64 = 60 * MINUTE;
-const DAY: u64 = 24 * HOUR;
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Returns the five-field cron schedule that repeats at the interval `every`.
 ///
@@ -15,10 +15,10 @@ const DAY: u64 = 24 * HOUR;
 pub fn cron_schedule(every: Span) -> Result<String, String> {
     let millis = u64::try_from(every.duration().as_millis()).unwrap_or(u64::MAX);
     let divides = |unit, whole: u64| whole.is_multiple_of(millis) && millis.is_multiple_of(unit);
-    if divides(HOUR, DAY) {
-        Ok(format!("0 */{} * * *", millis / HOUR))
-    } else if divides(MINUTE, HOUR) {
-        Ok(format!("*/{} * * * *", millis / MINUTE))
+    if divides(HOUR_MS, DAY_MS) {
+        Ok(format!("0 */{} * * *", millis / HOUR_MS))
+    } else if divides(MINUTE_MS, HOUR_MS) {
+        Ok(format!("*/{} * * * *", millis / MINUTE_MS))
     } else {
         Err(format!(
             "cron cannot repeat every {every}: use an interval that divides an hour or a day \

@@ -71,7 +71,7 @@ pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
         _ => false,
     };
     match slot {
-        "member" | "peer" if has_fallback(words) => 2 + FALLBACK_WORDS.len(),
+        "member" | "peer" if has_any_member_suffix(words) => 2 + ANY_MEMBER_SUFFIX.len(),
         "member" | "peer" if words.first().is_none_or(|it| parse_one_word_target(it).is_none()) => {
             2
         }
@@ -159,15 +159,15 @@ fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
 }
 
 /// A suffix for a role such as `leader`. It lets the fault hit any member if no member has that role.
-const FALLBACK_WORDS: [&str; 3] = ["or", "any", "member"];
+const ANY_MEMBER_SUFFIX: [&str; 3] = ["or", "any", "member"];
 
-fn has_fallback(words: &[Word]) -> bool {
-    let after_role = words.get(2..2 + FALLBACK_WORDS.len()).unwrap_or_default();
-    after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(FALLBACK_WORDS)
+fn has_any_member_suffix(words: &[Word]) -> bool {
+    let after_role = words.get(2..2 + ANY_MEMBER_SUFFIX.len()).unwrap_or_default();
+    after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(ANY_MEMBER_SUFFIX)
 }
 
 fn parse_member(words: &[Word]) -> Result<Value, String> {
-    if has_fallback(words) {
+    if has_any_member_suffix(words) {
         let preferred = parse_member(&words[..2])?;
         let role = TargetRole::ALL
             .into_iter()

@@ -226,7 +226,9 @@ impl ScenarioState {
             | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
             | Expectation::MomentReadable => self.apply_backup_expectation(expectation),
-            Expectation::NoStall { .. } | Expectation::WritesReadable => self.require_readable(),
+            Expectation::NoStall { .. } | Expectation::WritesReadable => {
+                self.require_readable_writes()
+            }
             Expectation::SameData => {
                 let why = "there are no members to compare while the cluster is at size 0";
                 ensure(self.require_cluster()? > 0, why)
@@ -310,7 +312,7 @@ impl ScenarioState {
         ensure(self.traffic, why)
     }
 
-    fn require_readable(&self) -> Result<(), String> {
+    fn require_readable_writes(&self) -> Result<(), String> {
         self.require_traffic()?;
         let has_members = self.require_cluster()? > 0 || self.elsewhere > Some(0);
         ensure(has_members, "nothing can be read while the cluster is at size 0")

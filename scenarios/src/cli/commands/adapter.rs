@@ -30,7 +30,7 @@ pub(super) fn test_adapter(options: &TryAdapter) -> Result<Verdict, CommandError
     let adapter = adapter_setup::load_adapter(&options.adapter)?;
     let entered =
         worlds::prepare_with_operator(WorldKind::Serve, None, &adapter, (&options.operator, None));
-    let world = adapter_setup::require_local_world(entered)?;
+    let world = adapter_setup::into_prepared_world(entered)?;
     let mut scenario =
         parse(SMOKE_SCENARIO).expect("the scenario is a constant that a test covers");
     scenario.cluster.version = options.etcd_version;

@@ -86,20 +86,20 @@ pub(super) fn adapt_scenario(
     Ok((scenario, [offered.undone, offered.unjudged].concat()))
 }
 
-pub(super) fn enter_world(
+pub(super) fn prepare_world_for_run(
     options: &Run,
     adapter: Option<&Arc<Adapter>>,
 ) -> Result<PreparedWorld, CommandError> {
     let (world, etcd, operator) =
         (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
     let commands = (operator.as_str(), options.any.beside.as_deref());
-    require_local_world(match adapter.filter(|_| world != WorldKind::Kube) {
+    into_prepared_world(match adapter.filter(|_| world != WorldKind::Kube) {
         Some(it) => worlds::prepare_with_operator(world, etcd, it, commands),
         None => worlds::prepare_world(world, etcd, &options.kube),
     })
 }
 
-pub(super) fn require_local_world(
+pub(super) fn into_prepared_world(
     entered: Result<PrepareOutcome, WorldSetupError>,
 ) -> Result<PreparedWorld, CommandError> {
     match entered {

@@ -78,16 +78,16 @@ impl SoakRun {
         self.last["world_s"].as_f64().unwrap_or_default() / SECONDS_PER_DAY
     }
 
-    fn reported_number(&self, pointer: &str) -> f64 {
+    fn number_in_report(&self, pointer: &str) -> f64 {
         self.last.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
     fn format_per_day(&self, pointer: &str) -> String {
-        format!("{:.1}", self.reported_number(pointer) / self.simulated_days().max(f64::EPSILON))
+        format!("{:.1}", self.number_in_report(pointer) / self.simulated_days().max(f64::EPSILON))
     }
 
     fn format_in_units(&self, pointer: &str, of: f64) -> String {
-        format!("{:.1}", self.reported_number(pointer) / of)
+        format!("{:.1}", self.number_in_report(pointer) / of)
     }
 }
 

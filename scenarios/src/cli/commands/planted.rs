@@ -57,7 +57,7 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
         if let Some(path) = &options.card {
             // Write the score card after each bug, so that an interrupted search keeps its results.
             let page =
-                card::render_markdown(&scores, PLANTED_BUGS.len(), &card_command_line(options));
+                card::render_markdown(&scores, PLANTED_BUGS.len(), &score_card_command(options));
             fs::write(path, page)
                 .map_err(|why| failed_to(format!("write --card {}: {why}", path.display())))?;
         }
@@ -83,7 +83,7 @@ fn list_bugs() {
     println!("search for all bugs: scenarios planted --run");
 }
 
-fn card_command_line(options: &Planted) -> String {
+fn score_card_command(options: &Planted) -> String {
     let card: String = options.card.iter().map(|path| path.display().to_string()).collect();
     let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
     let names: String = options.names.iter().map(|name| format!(" {name}")).collect();
@@ -117,7 +117,7 @@ struct BugSearch {
 const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
 /// A scenario and seed that detect a planted bug.
-struct Detection {
+struct BugDetection {
     scenario: Scenario,
     seed: u64,
     failed: Attempt,
@@ -138,12 +138,12 @@ impl BugSearch {
 
     fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &Planted) -> BugScore {
         let began = wall_time();
-        let by_walk = self.try_detect(bug, 0);
+        let by_walk = self.try_detect_bug(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
-            .find_map(|seed| self.try_detect(bug, seed));
+            .find_map(|seed| self.try_detect_bug(bug, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let detection = self.try_detect(bug, BUILT_IN_RUN_OFFSET + index as u64)?;
+            let detection = self.try_detect_bug(bug, BUILT_IN_RUN_OFFSET + index as u64)?;
             Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
@@ -167,12 +167,12 @@ impl BugSearch {
         }
     }
 
-    fn try_detect(&mut self, bug: &'static PlantedBug, run: u64) -> Option<Detection> {
+    fn try_detect_bug(&mut self, bug: &'static PlantedBug, run: u64) -> Option<BugDetection> {
         let (scenario, seed) = (self.scenario_for_run(run), seed_for_run(run));
         let failed = run_with_planted_bug(&scenario, seed, Some(bug));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
         let bad = has_failed && self.passes_without_bug(run, &scenario);
-        bad.then_some(Detection { scenario, seed, failed })
+        bad.then_some(BugDetection { scenario, seed, failed })
     }
 
     fn passes_without_bug(&mut self, run: u64, scenario: &Scenario) -> bool {
@@ -185,7 +185,7 @@ fn seed_for_run(run: u64) -> u64 {
     if run < BUILT_IN_RUN_OFFSET { run.max(1) } else { 1 }
 }
 
-fn shrink_detection(detection: &Detection, bug: &'static PlantedBug) -> Scenario {
+fn shrink_detection(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {
     let (seed, symptom) = (detection.seed, &detection.failed.symptom);
     let until = wall_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {
@@ -219,6 +219,6 @@ mod tests {
         let selected = selected_bugs(&options).expect("known bugs");
         assert_eq!(Vec::from_iter(selected.iter().map(|bug| bug.name)), [PLANTED_BUGS[1].name]);
         let recorded = format!("{} --seeds 30 --shard 2/2", options.names.join(" "));
-        assert!(card_command_line(&options).contains(&recorded));
+        assert!(score_card_command(&options).contains(&recorded));
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn replay(options: &Replay) -> Result<Verdict, CommandError> {
         println!("{}", recorded.line);
     }
     let reports = run::run_scenarios(&run_options)?;
-    let verdict = run::print_json_and_verdict(&run_options, &reports)?;
+    let verdict = run::print_json_and_get_verdict(&run_options, &reports)?;
     let now = reports.first().and_then(|run| run.trace_hash.as_deref());
     match trace_mismatch_message(recorded.trace_hash.as_deref(), now) {
         Some(difference) => {

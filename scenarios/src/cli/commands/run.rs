@@ -33,11 +33,11 @@ use crate::{
 
 pub(super) fn run(options: &Run) -> Result<Verdict, CommandError> {
     let reports = run_scenarios(options)?;
-    print_json_and_verdict(options, &reports)
+    print_json_and_get_verdict(options, &reports)
 }
 
 /// Prints the JSON report if `--json` is set, and returns the worst verdict.
-pub(super) fn print_json_and_verdict(
+pub(super) fn print_json_and_get_verdict(
     options: &Run,
     reports: &[Report],
 ) -> Result<Verdict, CommandError> {
@@ -62,7 +62,7 @@ pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> 
         eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
         outputs.write_empty_reports()?;
     }
-    let world = adapter_setup::enter_world(options, adapter.as_ref())?;
+    let world = adapter_setup::prepare_world_for_run(options, adapter.as_ref())?;
     not_offered.iter().for_each(|line| eprintln!("{line}"));
     let mut show: Box<dyn RunReporter> = if options.json {
         Box::new(json::ProgressReporter::default())

@@ -67,7 +67,7 @@ pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
          name=\"viewport\" content=\"width=device-width\">\n<title>Score \
-         cards</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>Score \
+         cards</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Score \
          cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{scenarios}</table>\n</body>\n</html>\n",
         escape(setting)
     )
@@ -98,7 +98,7 @@ fn render_run_details(run: &ScoredRun) -> String {
     )
 }
 
-const STYLE: &str = "
+const PAGE_CSS: &str = "
 body { font: 14px/1.45 system-ui, sans-serif; margin: 1.5em; color: #1c1f23; background: #fff; }
 h1 { font-size: 1.4em; }
 table { width: 100%; table-layout: fixed; border-collapse: collapse; }

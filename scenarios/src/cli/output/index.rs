@@ -53,7 +53,7 @@ fn render_header(title: &str, passed: bool) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-         <style>{STYLE}</style>\n</head>\n<body>\n\
+         <style>{PAGE_CSS}</style>\n</head>\n<body>\n\
          <h1>{title} <span class=\"{class}\">{verdict}</span></h1>\n<table>\n"
     )
 }
@@ -79,7 +79,7 @@ fn write_row(html: &mut String, report: &Report, page: Option<&str>) {
     );
 }
 
-const STYLE: &str = "
+const PAGE_CSS: &str = "
 body { font: 14px/1.45 system-ui, sans-serif; margin: 1.5em; color: #1c1f23; background: #fff; }
 h1 { font-size: 1.4em; }
 h1 span { font-size: .7em; padding: .1em .5em; border-radius: .3em; color: #fff; }

@@ -35,7 +35,7 @@ impl RunReporter for ProgressReporter {
 
 /// The top-level JSON document, with all runs of one command.
 #[derive(Serialize)]
-struct Document<'a> {
+struct JsonReport<'a> {
     verdict: Verdict,
     exit_code: u8,
     runs: &'a [Report],
@@ -49,5 +49,5 @@ struct Document<'a> {
 pub fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
     let verdict =
         runs.iter().fold(Verdict::Pass, |worst, run| worst.worse(run.effective_verdict()));
-    serde_json::to_string_pretty(&Document { verdict, exit_code: verdict.exit_code(), runs })
+    serde_json::to_string_pretty(&JsonReport { verdict, exit_code: verdict.exit_code(), runs })
 }

@@ -12,26 +12,26 @@ use crate::scenario::{Environment, Span};
 pub(crate) fn draw(seed: Seed) -> Environment {
     let seed = seed.derive("environment");
     let span = |dimension, millis: &[u64]| {
-        maybe_choose(seed, dimension, millis).and_then(Span::from_millis)
+        choose_or_none(seed, dimension, millis).and_then(Span::from_millis)
     };
     let default = Environment::default();
     Environment {
         // Large factors are rare, because they make a run several times as expensive.
-        kubernetes_slowdown: maybe_choose(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
+        kubernetes_slowdown: choose_or_none(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
             .unwrap_or(default.kubernetes_slowdown),
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),
-        nodes: maybe_choose(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
+        nodes: choose_or_none(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
         // Taints are rare, because every spec then needs a toleration.
-        tainted: maybe_choose(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
+        tainted: choose_or_none(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
-        two_operators: maybe_choose(seed, "operators", &[true]).unwrap_or(default.two_operators),
+        two_operators: choose_or_none(seed, "operators", &[true]).unwrap_or(default.two_operators),
     }
 }
 
 /// Returns a random one of `values` for half of the seeds, and `None` for the others.
-fn maybe_choose<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
+fn choose_or_none<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(dimension);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }

@@ -76,7 +76,8 @@ impl FaultGenerator {
     pub fn draw_scheduled_fault(&mut self, within: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.draw_target();
-        let lasts = log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
+        let lasts =
+            draw_log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
         let mut fault = kind.hitting(target).lasting(lasts);
         if fault.trigger_call().is_some() {
             let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
@@ -87,7 +88,7 @@ impl FaultGenerator {
             let (_, situation) = *TriggerSituation::ALL.choose(&mut self.random)?;
             FaultTrigger::When(situation)
         } else {
-            FaultTrigger::In(log_uniform(&mut self.random, Duration::from_millis(1), within)?)
+            FaultTrigger::In(draw_log_uniform(&mut self.random, Duration::from_millis(1), within)?)
         };
         Some(ScheduledFault { trigger, fault })
     }
@@ -105,7 +106,7 @@ impl FaultGenerator {
 }
 
 /// Draws a duration from a log-uniform distribution, so that every order of magnitude is equally likely.
-fn log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> Option<Span> {
+fn draw_log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> Option<Span> {
     let ratio = longest.as_secs_f64().max(0.002) / shortest.as_secs_f64();
     let power: f64 = random.random_range(0.0..1.0);
     let millis = shortest.as_millis() as f64 * ratio.max(1.0).powf(power);

@@ -10,7 +10,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
-use super::log_uniform;
+use super::draw_log_uniform;
 
 const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
@@ -24,7 +24,7 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
 /// The probability of enabling a fault kind whose `odds` are zero. Scripted scenarios never use such kinds.
-const UNWEIGHTED_FAULT_PROBABILITY: f64 = 0.5;
+const ZERO_ODDS_FAULT_PROBABILITY: f64 = 0.5;
 
 /// The fault kinds enabled for one seed, and the random stream that draws from them.
 pub(super) struct UnscriptedFaults {
@@ -38,7 +38,7 @@ impl UnscriptedFaults {
         let mut kinds = allowed.to_vec();
         kinds.retain(|kind| {
             let odds = kind.definition().odds;
-            random.random_bool(if odds > 0.0 { odds } else { UNWEIGHTED_FAULT_PROBABILITY })
+            random.random_bool(if odds > 0.0 { odds } else { ZERO_ODDS_FAULT_PROBABILITY })
         });
         if kinds.is_empty() {
             kinds.extend(allowed.choose(&mut random));
@@ -61,7 +61,7 @@ impl UnscriptedFaults {
         }
         if fault.delay().is_some() {
             let (least, most) = (Duration::from_millis(100), Duration::from_secs(30));
-            fault = fault.with_delay(log_uniform(&mut self.random, least, most)?);
+            fault = fault.with_delay(draw_log_uniform(&mut self.random, least, most)?);
         }
         // Prefer the generic write trigger, the only call that the operator is certain to make.
         Some(match self.random.random_bool(0.8) {
@@ -92,12 +92,14 @@ impl UnscriptedFaults {
     /// Draws a fault duration: 70% are short, 20% end just before or after a cluster timeout, and 10% are long.
     fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
         let drawn = match self.random.random_range(0..10) {
-            0..7 => log_uniform(&mut self.random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?,
+            0..7 => {
+                draw_log_uniform(&mut self.random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?
+            }
             7..9 => {
                 let timeout = CLUSTER_TIMEOUTS_SECS.choose(&mut self.random)?;
                 Span::from_millis(self.random.random_range(timeout - 5..=timeout + 20) * 1_000)?
             }
-            _ => log_uniform(&mut self.random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
+            _ => draw_log_uniform(&mut self.random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
         };
         let is_expensive = kind.definition().is_expensive;
         let longest = if is_expensive { MAX_EXPENSIVE_FAULT_DURATION } else { MAX_FAULT_DURATION };

@@ -15,10 +15,10 @@ use crate::{
 
 /// Seconds allowed for a recovery or a rollout. A pod eviction, the kubelet's crash back-off and the operator's learner
 /// timeout take five minutes each.
-const CONVERGE_TIMEOUT: u64 = 20 * 60;
+const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 
 /// Seconds allowed for a backup, or for a new cluster to start.
-const START_TIMEOUT: u64 = 6 * 60;
+const START_TIMEOUT_SECS: u64 = 6 * 60;
 
 impl UnscriptedGenerator {
     /// Heals all faults, removes blocking annotations and quotas, and expects the cluster to recover. The user approves
@@ -46,22 +46,22 @@ impl UnscriptedGenerator {
         if self.is_safety_only {
             self.push_wait(150_000);
         } else {
-            self.expect_oracle(Oracle::Recovers, CONVERGE_TIMEOUT);
+            self.expect_oracle(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
         }
     }
 
     pub(super) fn push_convergence_phase(&mut self) {
         self.push(generic::FOLLOW_ADVICE.with([Value::Span(Span::SECOND)]));
-        self.expect_oracle(Oracle::Converges, CONVERGE_TIMEOUT);
+        self.expect_oracle(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
         if TABLE.has_reachable_store(self.spec.valid_spec()) {
-            self.expect_oracle(Oracle::BackupSucceeds, START_TIMEOUT);
+            self.expect_oracle(Oracle::BackupSucceeds, START_TIMEOUT_SECS);
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {
             0 => self.expect_edit_takes_effect(),
             // A cluster that has joined another one keeps etcd's defaults, which a new cluster does not have.
             1 if !self.spec.has_field("bootstrap.join") => {
-                self.expect_oracle(Oracle::SameAsNew, START_TIMEOUT)
+                self.expect_oracle(Oracle::SameAsNew, START_TIMEOUT_SECS)
             }
             _ => {}
         }
@@ -74,7 +74,7 @@ impl UnscriptedGenerator {
         };
         self.create_prerequisites();
         if let Some(patch) = patch {
-            self.expect_oracle(Oracle::EditHasEffect(patch), START_TIMEOUT);
+            self.expect_oracle(Oracle::EditHasEffect(patch), START_TIMEOUT_SECS);
         }
     }
 

@@ -145,7 +145,7 @@ impl UnscriptedGenerator {
     }
 
     /// Parses a random one of `lines` and appends it. Returns whether it was appended.
-    fn push_one_of(&mut self, lines: &[String]) -> bool {
+    fn push_random_line(&mut self, lines: &[String]) -> bool {
         let line = lines.choose(&mut self.random).and_then(|line| parse_instruction(line));
         line.is_some_and(|line| self.push(line))
     }
@@ -156,7 +156,7 @@ impl UnscriptedGenerator {
             TABLE.fields_set_in(self.spec.valid_spec()).flat_map(|(_, it)| &it.prepare).collect();
         for name in names {
             if self.prepared.insert(name) {
-                self.push_one_of(&TABLE.prerequisites[name]);
+                self.push_random_line(&TABLE.prerequisites[name]);
             }
         }
     }

@@ -135,7 +135,9 @@ impl UnscriptedGenerator {
                 self.push_patch(patch)
             }
             Operation::Annotate(key, row) => self.annotate(key, row),
-            Operation::Other(lines, needs) => self.spec_has_paths(needs) && self.push_one_of(lines),
+            Operation::Other(lines, needs) => {
+                self.spec_has_paths(needs) && self.push_random_line(lines)
+            }
             Operation::Fault => {
                 self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault))
             }
@@ -180,7 +182,7 @@ impl UnscriptedGenerator {
             return self.push(generic::ANNOTATE_POD.with(values));
         }
         if row.needs.iter().any(|path| path == "backup.store") {
-            self.maybe_damage_store();
+            self.maybe_corrupt_backup();
         }
         self.annotations.insert(key);
         self.push(generic::ANNOTATE.with(values))
@@ -225,7 +227,7 @@ impl UnscriptedGenerator {
 
     /// Damages an object in the backup store, with a probability of 50%. Called only before operations that read the
     /// store, because other operations would not notice the damage.
-    fn maybe_damage_store(&mut self) {
+    fn maybe_corrupt_backup(&mut self) {
         if self.random.random_bool(0.5) {
             self.push_corruption_fault(|it| it == DamageKind::StoreObject);
         }
@@ -267,7 +269,7 @@ impl UnscriptedGenerator {
         let restores = self.may_have_backup() || self.random.random_bool(0.1);
         self.spec.prepare_recreation(restores, &mut self.random);
         if self.spec.has_field("bootstrap.restore") {
-            self.maybe_damage_store();
+            self.maybe_corrupt_backup();
         }
         self.create_prerequisites();
         self.push_creation();

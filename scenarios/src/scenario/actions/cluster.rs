@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 pub use crate::compat::scenario_actions_cluster::*;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -26,7 +26,7 @@ pub static CREATE: ActionDefinition = ActionDefinition {
     tell: |state, _| state.create_cluster(),
     data: DataEffect::Begins,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, None)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
@@ -39,7 +39,7 @@ pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::BeginsAgain,
     act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.original_bootstrap())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static SCALE: ActionDefinition = ActionDefinition {
@@ -56,7 +56,7 @@ pub static SCALE: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Moves,
     act: |user, cluster, it| Box::pin(user.scale(&cluster.name, it.number())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static UPGRADE: ActionDefinition = ActionDefinition {
@@ -71,7 +71,7 @@ pub static UPGRADE: ActionDefinition = ActionDefinition {
         let version = it.version().map(|version| version.to_string());
         Box::pin(user.change_spec(cluster, it, json!({"version": version})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static LIMIT_MEMORY: ActionDefinition = ActionDefinition {
@@ -81,7 +81,7 @@ pub static LIMIT_MEMORY: ActionDefinition = ActionDefinition {
         let limits = json!({"memory": format!("{}Mi", it.number())});
         Box::pin(user.change_spec(cluster, it, json!({"resources": {"limits": limits}})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
@@ -96,7 +96,7 @@ pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
         let size = format!("{}Gi", it.number());
         Box::pin(user.change_spec(cluster, it, json!({"storage": {"size": size}})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static USE_MISSING_IMAGE: ActionDefinition = ActionDefinition {
@@ -106,7 +106,7 @@ pub static USE_MISSING_IMAGE: ActionDefinition = ActionDefinition {
         let image = "registry.invalid/nobody/has-this";
         Box::pin(user.change_spec(cluster, it, json!({"image": image})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static USE_VALID_IMAGE: ActionDefinition = ActionDefinition {
@@ -115,7 +115,7 @@ pub static USE_VALID_IMAGE: ActionDefinition = ActionDefinition {
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"image": user.etcd_image()})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
@@ -124,7 +124,7 @@ pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Required"}})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static PREFER_TLS: ActionDefinition = ActionDefinition {
@@ -133,7 +133,7 @@ pub static PREFER_TLS: ActionDefinition = ActionDefinition {
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Preferred"}})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static DISABLE_TLS: ActionDefinition = ActionDefinition {
@@ -142,7 +142,7 @@ pub static DISABLE_TLS: ActionDefinition = ActionDefinition {
     act: |user, cluster, it| {
         Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Disabled"}})))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static DELETE: ActionDefinition = ActionDefinition {
@@ -155,5 +155,5 @@ pub static DELETE: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Ends,
     act: |user, cluster, _| Box::pin(user.delete_cluster(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };

@@ -1,6 +1,6 @@
 //! Actions for backups, restores, database size and quorum recovery.
 
-use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 pub use crate::compat::scenario_actions_data::*;
 use crate::scenario::{
     cron_schedule,
@@ -32,7 +32,7 @@ pub static BACK_UP: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.request_backup(cluster)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
@@ -49,7 +49,7 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
         let schedule = cron_schedule(it.duration_arg()).unwrap_or_default();
         Box::pin(user.schedule_backups(cluster, schedule))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
@@ -61,8 +61,8 @@ pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
         state.create_cluster()
     },
     data: DataEffect::Returns,
-    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.bootstrap_from_backup())),
-    ..DEFAULT_ACTION
+    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.backup_bootstrap_spec())),
+    ..ACTION_DEFAULTS
 };
 
 const CLUSTER_STOPPED_ERROR: &str = "the cluster is stopped at this point: scale it up first";
@@ -79,7 +79,7 @@ pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::GoesBack,
     act: |user, cluster, _| Box::pin(user.restore_latest_backup(cluster)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
@@ -94,7 +94,7 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.enable_continuous_backup(cluster, it.duration_arg())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
@@ -109,7 +109,7 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, _, _| Box::pin(user.record_restore_target()),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
@@ -124,7 +124,7 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::GoesBack,
     act: |user, cluster, _| Box::pin(user.wipe_and_restore(cluster)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
@@ -138,10 +138,10 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Returns,
     act: |user, cluster, _| {
-        let bootstrap = user.bootstrap_from_log(&cluster.name);
+        let bootstrap = user.log_bootstrap_spec(&cluster.name);
         Box::pin(user.create_cluster(cluster, Some(bootstrap)))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
@@ -149,7 +149,7 @@ pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     also: Some("approve the recovery"),
     meaning: "the user approves the recovery that the status recommends after a permanent quorum loss",
     act: |user, cluster, _| Box::pin(user.approve(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
@@ -161,7 +161,7 @@ static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.save_approval(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
@@ -173,19 +173,19 @@ static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
         ensure(state.noted, &format!("no approval was saved before this point: {first}"))
     },
     act: |user, cluster, _| Box::pin(user.apply_saved_approval(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
     words: "fill the database with <mebibytes> MiB",
     meaning: "clients write this much data, which a new or lagging member must then copy",
     act: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
     words: "delete the filler data",
     meaning: "clients delete and compact the filler data; the database file keeps its size",
     act: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };

@@ -1,6 +1,6 @@
 //! Actions for the user's own objects, EtcdUsers, cert-manager issuers, a second cluster and external members.
 
-use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 use crate::{client::second_cluster_name, scenario::state::ensure};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -33,7 +33,7 @@ pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, _, it| Box::pin(user.create_user_object(it.user_object())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
@@ -47,7 +47,7 @@ pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, _, it| Box::pin(user.delete_user_object(it.user_object())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
@@ -60,7 +60,7 @@ pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.create_etcd_user(cluster)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
@@ -72,17 +72,17 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, _, _| Box::pin(user.delete_etcd_user()),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 /// Defaults for actions that change the CA. Members restart on the change, and again as the new CA becomes trusted.
-pub(super) const DEFAULT_CA_ACTION: ActionDefinition = ActionDefinition {
+pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
         state.awaits_signer = true;
         Ok(())
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
@@ -90,28 +90,28 @@ static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
     meaning: "the user creates an Issuer named `company`, and leaves the cluster's spec as it is",
     tell: |_, _| Ok(()),
     act: |user, _, _| Box::pin(user.install_issuer()),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static USE_ISSUER: ActionDefinition = ActionDefinition {
     words: "issue the certificate with cert-manager",
     meaning: "the user creates a CA Issuer and uses it for the members' certificate",
     act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
-    ..DEFAULT_CA_ACTION
+    ..CA_ACTION_DEFAULTS
 };
 
 static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
     words: "use a nonexistent cert-manager issuer",
     meaning: "the user references a missing Issuer, as after a typo or without cert-manager installed",
     act: |user, cluster, _| Box::pin(user.set_issuer_ref(cluster, "nobody")),
-    ..DEFAULT_CA_ACTION
+    ..CA_ACTION_DEFAULTS
 };
 
 pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
     words: "rotate the issuer's CA",
     meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
     act: |user, _, _| Box::pin(user.replace_issuer_ca()),
-    ..DEFAULT_CA_ACTION
+    ..CA_ACTION_DEFAULTS
 };
 
 /// Creates a second EtcdCluster, to detect operators that reconcile one cluster at a time or are blocked by a broken
@@ -125,7 +125,7 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.create_second_cluster(cluster, it.number())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
@@ -143,7 +143,7 @@ pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     act: |user, cluster, it| {
         Box::pin(async move { user.scale(&second_cluster_name(&cluster.name), it.number()).await })
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 const EXTERNAL_MEMBERS_EXIST_ERROR: &str = "external members already exist at this point";
@@ -160,7 +160,7 @@ pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Begins,
     act: |user, cluster, it| Box::pin(user.start_external_cluster(cluster, it.number())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
@@ -176,7 +176,7 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.join_external_cluster(cluster)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
@@ -192,7 +192,7 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.remove_external_members(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
@@ -206,7 +206,7 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, it| Box::pin(user.add_external_members(cluster, it.number())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
@@ -220,5 +220,5 @@ pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, _, _| Box::pin(user.delete_external_members()),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };

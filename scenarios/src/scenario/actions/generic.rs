@@ -4,7 +4,7 @@
 use chaos::json_path;
 use serde_json::Value;
 
-use super::{ActionDefinition, DEFAULT_ACTION, DataEffect, UserAction};
+use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect, UserAction};
 use crate::{
     oracles::advice::AdvicePolicy,
     scenario::{
@@ -36,7 +36,7 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Begins,
     act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
@@ -45,7 +45,7 @@ pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     tell: check_patch,
     data: DataEffect::Moves,
     act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 fn check_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
@@ -73,7 +73,7 @@ pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
             user.annotate(&cluster.name, it.annotation_key(), Some(value)).await
         })
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
@@ -83,14 +83,14 @@ pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
         let (key, value) = (it.annotation_key(), it.annotation_value());
         Box::pin(user.annotate_pod(&cluster.name, it.number(), key, value))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
     words: "remove the annotation <key>",
     meaning: "the user removes this annotation from the EtcdCluster, if present",
     act: |user, cluster, it| Box::pin(user.annotate(&cluster.name, it.annotation_key(), None)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
@@ -98,7 +98,7 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side --force-conflicts` does",
     tell: check_manifest,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml())),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
@@ -120,8 +120,8 @@ fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
 
 /// Defaults for advice actions, which require an unscripted scenario: following advice can lose data at any time, and
 /// only the oracles can check that.
-const DEFAULT_ADVICE_ACTION: ActionDefinition =
-    ActionDefinition { tell: |state, _| state.require_unscripted(), ..DEFAULT_ACTION };
+const ADVICE_ACTION_DEFAULTS: ActionDefinition =
+    ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
 
 pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
@@ -131,7 +131,7 @@ pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
             AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: true };
         Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
-    ..DEFAULT_ADVICE_ACTION
+    ..ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
@@ -142,19 +142,19 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
             AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: false };
         Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
-    ..DEFAULT_ADVICE_ACTION
+    ..ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static IGNORE_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
     meaning: "from now on the user runs no recommended commands (the default)",
     act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.set_policy(None))),
-    ..DEFAULT_ADVICE_ACTION
+    ..ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static REPEAT_ADVICE: ActionDefinition = ActionDefinition {
     words: "rerun the last advised command",
     meaning: "the user repeats the last recommended command, even if no condition recommends it any more",
     act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.repeat_last())),
-    ..DEFAULT_ADVICE_ACTION
+    ..ADVICE_ACTION_DEFAULTS
 };

@@ -3,7 +3,7 @@
 use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION};
 use serde_json::json;
 
-use super::{ActionDefinition, DEFAULT_ACTION};
+use super::{ACTION_DEFAULTS, ActionDefinition};
 use crate::scenario::state::ensure;
 
 pub(super) static ACTIONS: &[&ActionDefinition] =
@@ -20,7 +20,7 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
     act: |user, cluster, _| {
         Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, Some("true".to_owned())))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static RESUME: ActionDefinition = ActionDefinition {
@@ -32,7 +32,7 @@ pub static RESUME: ActionDefinition = ActionDefinition {
         ensure(was_paused, "the cluster is not paused at this point: add `pause the cluster` first")
     },
     act: |user, cluster, _| Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, None)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
@@ -44,7 +44,7 @@ pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
             user.change_spec(cluster, it, json!({"maintenance": {"windows": []}})).await
         })
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
@@ -54,12 +54,12 @@ pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
         let now = user.now().to_string();
         Box::pin(user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))
     },
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static RESTART_ALL: ActionDefinition = ActionDefinition {
     words: "request a rolling restart",
     meaning: "the user annotates all member pods, and the operator restarts them one at a time",
     act: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
 use crate::scenario::state::ensure;
 
@@ -21,7 +21,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
             let replicas = json!({"spec": {"replicas": it.number()}});
             Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
         },
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the StatefulSet by hand",
@@ -30,14 +30,14 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         act: |user, cluster, it| {
             Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, None))
         },
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the ConfigMap by hand",
         is_manual_edit: true,
         meaning: "the user deletes the members' configuration",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, None)),
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &ActionDefinition {
         words: "empty the ConfigMap by hand",
@@ -46,14 +46,14 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         act: |user, cluster, it| {
             Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, Some(json!({"data": null}))))
         },
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the Services by hand",
         is_manual_edit: true,
         meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SERVICES, None)),
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &ActionDefinition {
         words: "delete the PodDisruptionBudget by hand",
@@ -62,7 +62,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         act: |user, cluster, it| {
             Box::pin(user.edit_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
         },
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &DELETE_CA_SECRET,
     &ActionDefinition {
@@ -70,7 +70,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         is_manual_edit: true,
         meaning: "the user deletes the cluster's certificates and CA keys",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SECRETS, None)),
-        ..DEFAULT_ACTION
+        ..ACTION_DEFAULTS
     },
     &DELETE_PVCS,
 ];
@@ -79,7 +79,7 @@ pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
     words: "delete the CA Secret",
     meaning: "the user forces a new CA, for example because its key was compromised",
     act: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
-    ..super::external::DEFAULT_CA_ACTION
+    ..super::external::CA_ACTION_DEFAULTS
 };
 
 pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
@@ -93,7 +93,7 @@ pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Moves,
     act: |user, cluster, _| Box::pin(user.force_apply_original(cluster)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
@@ -101,7 +101,7 @@ pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
     meaning: "GitOps force-applies a manifest with an invalid version, and recreates the object if \
          the update is rejected",
     act: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
@@ -110,7 +110,7 @@ pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
          with `kubectl get -o yaml`",
     tell: |state, _| state.require_backup(),
     act: |user, _, _| Box::pin(user.recreate_backup_objects()),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
@@ -123,7 +123,7 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.create_pod_quota(&cluster.name)),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
@@ -136,14 +136,14 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, _, _| Box::pin(user.delete_pod_quota()),
-    ..DEFAULT_ACTION
+    ..ACTION_DEFAULTS
 };
 
 pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
     words: "expose the pods through a custom Service",
     meaning: "the user creates a Service for external clients and adds its selector label to the pods",
-    act: |user, cluster, _| Box::pin(user.create_custom_service(&cluster.name)),
-    ..DEFAULT_ACTION
+    act: |user, cluster, _| Box::pin(user.create_user_service(&cluster.name)),
+    ..ACTION_DEFAULTS
 };
 
 /// Deletes all member PVCs. They stay in `Terminating` while pods use them.
@@ -155,6 +155,6 @@ pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
         state.claims_go = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.delete_claims(&cluster.name)),
-    ..DEFAULT_ACTION
+    act: |user, cluster, _| Box::pin(user.delete_member_pvcs(&cluster.name)),
+    ..ACTION_DEFAULTS
 };

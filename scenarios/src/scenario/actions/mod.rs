@@ -69,7 +69,7 @@ pub enum DataEffect {
 }
 
 /// Default field values for action definitions: requires an existing cluster and leaves its data unchanged.
-const DEFAULT_ACTION: ActionDefinition = ActionDefinition {
+const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     words: "",
     also: None,
     meaning: "",

@@ -15,7 +15,7 @@ use crate::{
 impl Campaign<'_> {
     /// Runs every file marked `known to fail`, regardless of the shard, and records its cause. Returns a failure for
     /// each of this shard's files that no longer fails.
-    pub(super) fn learn_known_causes(&mut self) -> Result<Vec<TaskResult>, CommandError> {
+    pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();
         let collect = |result| {
@@ -44,7 +44,7 @@ impl Campaign<'_> {
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
                 let attempt = match result.attempt.passed() {
-                    true => unexpected_pass(result.attempt, &file, &note),
+                    true => fail_unexpected_pass(result.attempt, &file, &note),
                     false => result.attempt,
                 };
                 failures.push(TaskResult { attempt, ..result });
@@ -77,7 +77,7 @@ impl Campaign<'_> {
 }
 
 /// Builds the failure reported when a file marked `known to fail` passes. Each such file is a separate cause.
-fn unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
+fn fail_unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, but passes");
     let cause = Cause { verdict: verdict.clone(), what, rule: None, call: None };

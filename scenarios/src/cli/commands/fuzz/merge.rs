@@ -44,14 +44,14 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
     let _ = stop_signal::install_handlers();
     let mut campaign = Campaign::new(&fuzz, CampaignRole::Merge(merged))?;
     // The shards report the files that no longer fail, so the merge needs only the causes.
-    campaign.learn_known_causes()?;
+    campaign.rerun_known_failures()?;
     campaign.add_shard_results(results);
     campaign.save_examples()?;
     // Shrinking takes minutes, and a job's time limit may kill the merge before it ends.
     write_reports(&campaign, &options.out)?;
     campaign.shrink_failures()?;
     write_reports(&campaign, &options.out)?;
-    ci::publish_summary(&options.out, &summary::render_campaign_markdown(&campaign.report_view()))?;
+    ci::publish_summary(&options.out, &summary::render_campaign_markdown(&campaign.report_data()))?;
     eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
     campaign.finish()?.to_command_result()
 }
@@ -134,7 +134,7 @@ impl Campaign<'_> {
 }
 
 fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandError> {
-    let shown = campaign.report_view();
+    let shown = campaign.report_data();
     let link = |seed| {
         let scenario = campaign.scenario_path(seed);
         let page = Path::new("found").join(scenario.file_name()?).with_extension("html");

@@ -44,7 +44,7 @@ impl Campaign<'_> {
     /// Writes the JUnit report with the results so far, if `--junit` is set.
     pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
-        write_output_file("junit", path, &show::render_junit(&self.report_view()))
+        write_output_file("junit", path, &show::render_junit(&self.report_data()))
     }
 
     /// Writes the results so far to the shard's result file, for `scenarios merge`.
@@ -61,7 +61,7 @@ impl Campaign<'_> {
             shard: self.options.shard.index + 1,
             shards: self.options.shard.of,
             state: self.state,
-            wall_ms: u64::try_from(self.report_view().wall.as_millis()).unwrap_or(u64::MAX),
+            wall_ms: u64::try_from(self.report_data().wall.as_millis()).unwrap_or(u64::MAX),
             tally: self.tally.clone(),
             found: self.found.clone(),
             examples: examples.collect(),
@@ -77,7 +77,7 @@ impl Campaign<'_> {
     pub(super) fn finish(self) -> Result<CampaignOutcome, CommandError> {
         self.write_junit_report()?;
         self.save_shard_result()?;
-        let shown = self.report_view();
+        let shown = self.report_data();
         if self.options.json {
             println!("{:#}", show::render_json(&shown));
         } else {
@@ -88,7 +88,7 @@ impl Campaign<'_> {
         Ok(CampaignOutcome { verdict, stopped, runs: self.tally.runs, found: self.found, notes })
     }
 
-    pub(super) fn report_view(&self) -> show::CampaignResult<'_> {
+    pub(super) fn report_data(&self) -> show::CampaignResult<'_> {
         let merged = match &self.role {
             CampaignRole::Merge(merged) => Some(merged),
             CampaignRole::Shard { .. } => None,
@@ -99,7 +99,7 @@ impl Campaign<'_> {
         if verdict == Verdict::Pass && merged.is_some_and(|it| !it.problems.is_empty()) {
             verdict = Verdict::Crash;
         }
-        if self.took.is_some() && self.has_missed_a_goal() {
+        if self.took.is_some() && self.has_tested_too_little() {
             verdict = verdict.worse(Verdict::Liveness);
         }
         show::CampaignResult {
@@ -114,7 +114,7 @@ impl Campaign<'_> {
         }
     }
 
-    fn has_missed_a_goal(&self) -> bool {
+    fn has_tested_too_little(&self) -> bool {
         let is_missed = |times| !self.tally.missing_targets(times).is_empty();
         self.state == ShardState::NothingTested
             || self.options.until_reached.is_some_and(is_missed)

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use self::{journal::SoakJournal, metrics::SoakMetrics};
 use super::{
-    CommandError, adapter_setup::require_local_world, bad_input, fuzz::selected_fault_kinds,
+    CommandError, adapter_setup::into_prepared_world, bad_input, fuzz::selected_fault_kinds,
 };
 use crate::{
     cli,
@@ -42,7 +42,7 @@ pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
     validate_options(options)?;
     let kinds = selected_fault_kinds(&options.only, &options.without)?;
     let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
-    let world = require_local_world(entered)?;
+    let world = into_prepared_world(entered)?;
     let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
     let version = options.etcd_version.or(only).unwrap_or(DEFAULT_ETCD_VERSION);
     let upgrades = if only.is_some() { vec![] } else { upgrade_versions(&options.upgrade_to) };

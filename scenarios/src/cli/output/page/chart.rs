@@ -68,7 +68,7 @@ struct ChartBuilder<'a> {
     log: &'a RunLog,
 }
 
-type CurveValue = fn(&ClusterSnapshot) -> u32;
+type SnapshotMetric = fn(&ClusterSnapshot) -> u32;
 
 impl ChartBuilder<'_> {
     /// Draws the user's actions, each in the first row that has room for it.
@@ -145,8 +145,8 @@ impl ChartBuilder<'_> {
         let snapshots = self.log.snapshots();
         let most = snapshots.iter().map(|it| it.wanted.max(it.ready)).max();
         let zero = self.y + PIXELS_PER_MEMBER * f64::from(most.unwrap_or(0).max(1));
-        let wanted: CurveValue = |it| it.wanted;
-        let ready: CurveValue = |it| it.ready;
+        let wanted: SnapshotMetric = |it| it.wanted;
+        let ready: SnapshotMetric = |it| it.ready;
         let dashed = "stroke=\"#9aa3af\" stroke-width=\"1.5\" stroke-dasharray=\"4 3\"";
         let solid = "stroke=\"#2c7a3f\" stroke-width=\"2\"";
         for (value, style) in [(wanted, dashed), (ready, solid)] {

@@ -21,7 +21,7 @@ use crate::{
 use run_log::RunLog;
 
 /// The length of the detail chart at the end of a run. Two minutes fit on one screen.
-const DETAIL_WINDOW: Duration = Duration::from_secs(120);
+const DETAIL_CHART_SPAN: Duration = Duration::from_secs(120);
 
 #[must_use]
 pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String {
@@ -31,7 +31,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
          name=\"viewport\" \
-         content=\"width=device-width\">\n<title>{}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>{} \
+         content=\"width=device-width\">\n<title>{}</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>{} \
          <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">world {}, seed {}, etcd \
          {}, {} scenario time</p>\n",
         escape(&title),
@@ -87,21 +87,21 @@ fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> Strin
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match early {
         Some(early) => {
-            let (log, from) = (log.until(early.took), early.took.saturating_sub(DETAIL_WINDOW));
+            let (log, from) = (log.until(early.took), early.took.saturating_sub(DETAIL_CHART_SPAN));
             ("Up to the first violation".to_owned(), chart::render_chart(early, &log, from))
         }
         // A run barely longer than the detail window needs only one chart.
-        None if report.took < DETAIL_WINDOW.mul_f64(1.25) => return all,
+        None if report.took < DETAIL_CHART_SPAN.mul_f64(1.25) => return all,
         None => {
-            let end = chart::render_chart(report, log, report.took - DETAIL_WINDOW);
-            (format!("The last {}", format_elapsed(DETAIL_WINDOW)), end)
+            let end = chart::render_chart(report, log, report.took - DETAIL_CHART_SPAN);
+            (format!("The last {}", format_elapsed(DETAIL_CHART_SPAN)), end)
         }
     };
     let took = format_elapsed(report.took);
     format!("<h2>{title}</h2>\n{detail}<details>\n<summary>All {took}</summary>\n{all}</details>\n")
 }
 
-const STYLE: &str = "
+const PAGE_CSS: &str = "
 body { font: 14px/1.45 system-ui, sans-serif; margin: 1.5em; color: #1c1f23; background: #fff; }
 h1 { font-size: 1.4em; margin: 0 0 .2em; }
 h1 span { font-size: .7em; padding: .1em .5em; border-radius: .3em; color: #fff; vertical-align: .1em; }
