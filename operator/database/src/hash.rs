@@ -82,7 +82,8 @@ async fn hash_kv_with_limit(database: &Database, max_keys: usize) -> Result<KeyH
     Ok(KeyHash { revision, compact_revision: compacted, hash: hasher.finish() })
 }
 
-/// The rows that survive compaction, one bit per row: those up to the compacted revision that are their key's latest.
+/// A bit set of the rows that survive compaction. A row at or below the compaction revision survives if it is its key's
+/// latest version.
 #[derive(Debug, Default)]
 struct RetainedVersions {
     bits: Vec<u64>,

@@ -4,11 +4,9 @@
 
 use bytes::Bytes;
 
-/// Sizes in bytes of the page header and of each element.
 pub(super) const PAGE_HEADER_SIZE: usize = 16;
 pub(super) const ELEMENT_SIZE: usize = 16;
 
-/// Page type flags.
 pub(super) const BRANCH_PAGE_FLAG: u16 = 1;
 pub(super) const LEAF_PAGE_FLAG: u16 = 2;
 pub(super) const META_PAGE_FLAG: u16 = 4;
@@ -19,7 +17,6 @@ const BBOLT_MAGIC: u32 = 0xED0C_DAED;
 const FORMAT_VERSION: u32 = 2;
 /// Freelist page number meaning that no freelist is stored. bbolt rebuilds it when it opens the file.
 const NO_FREE_LIST: u64 = u64::MAX;
-/// Size in bytes of a meta record, including its checksum.
 pub(super) const META_RECORD_SIZE: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +53,6 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     bytes_at(bytes, at).map(u64::from_le_bytes)
 }
 
-/// A branch or leaf page of a B+ tree.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     number: u64,
@@ -102,7 +98,6 @@ impl Page {
         row().ok_or(ReadError::Page(self.number, "has an entry that extends past its end"))
     }
 
-    /// Returns the number of the child page at index `at` of a branch page.
     pub(super) fn child_page_number(&self, at: usize) -> Result<u64, ReadError> {
         let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + at * ELEMENT_SIZE + 8);
         link.ok_or(ReadError::Page(self.number, "has a child pointer past its end"))

@@ -12,8 +12,8 @@ use crate::pages::{META_RECORD_SIZE, MetaPage, PAGE_HEADER_SIZE, Page, ReadError
 
 /// Number of bytes of child pages to fetch in one request. At least one page is always fetched.
 const READ_AHEAD_BYTES: u64 = 256 << 10;
-/// Largest page, including overflow, that is not treated as corrupt. etcd recommends values of at most 10 MiB, and four
-/// can share a page.
+/// The size limit of a page with its overflow pages; a larger page counts as corrupt. etcd recommends values of at most
+/// 10 MiB, and four can share a page.
 const MAX_PAGE_BYTES: u64 = 256 << 20;
 /// Maximum tree depth. No real file is this deep, so a deeper tree is corrupt.
 const MAX_TREE_DEPTH: usize = 24;
@@ -120,7 +120,7 @@ impl Database {
         self.read_with_overflow(page, first).await
     }
 
-    /// Parses a page whose first block is `first`, fetching its overflow pages if it has any.
+    /// Parses page number `page`. `first` is its first block; its overflow pages, if any, are fetched here.
     async fn read_with_overflow(&self, page: u64, first: Bytes) -> Result<Page, ReadError> {
         let more = Page::overflow_count(&first);
         if more == 0 {

@@ -21,17 +21,15 @@ use crate::{
 
 /// Size in bytes of the output buffer, which is also the multipart upload part size.
 const OUTPUT_BUFFER_BYTES: usize = 8 << 20;
-/// Completed pages are flushed to the output once they reach this many bytes.
 const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
 /// TTL in seconds for a lease that existed at the target revision but had expired by the time of the snapshot. Its
 /// original TTL is unknown.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
-/// Maximum number of leases tracked during a rewrite.
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// If `begin_at` is not above the last revision, the restored cluster starts at the last revision plus this amount. A
-/// wrong clock therefore cannot lower the revision.
+/// The amount added to the last revision to get the restored cluster's starting revision, if `RewriteOptions::begin_at`
+/// is not higher than the last revision. A wrong clock thus cannot lower the revision.
 const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -42,7 +40,8 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// During a replay, drop superseded key versions up to this revision. With `begin_at`, all are dropped.
+    /// The revision to compact at during a replay: superseded key versions up to it are dropped. If `begin_at` is set,
+    /// all superseded versions are dropped.
     pub compact: Option<i64>,
 }
 
@@ -181,7 +180,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Merges `rows` and `more` in key order and writes them. If both have a key, `more` wins only if its flag is true.
+    /// Writes `rows` and `more`, merged in key order. Each row in `more` has a flag that says whether it replaces a row
+    /// of `rows` with the same key.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
@@ -211,8 +211,9 @@ struct Rewriter<'a> {
     live: Option<(i64, LiveVersions)>,
 }
 
-/// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. For a tombstone at
-/// exactly the compaction revision, the previous version is kept too, because etcd releases differ on keeping it.
+/// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. If a key was
+/// deleted at exactly the compaction revision, both its last version and the tombstone are kept, because etcd releases
+/// differ in what they keep.
 type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(version: &KeyAndLease) -> [u8; 16] {
@@ -222,7 +223,6 @@ fn key_digest(version: &KeyAndLease) -> [u8; 16] {
 }
 
 impl Rewriter<'_> {
-    /// Returns the versions that survive a compaction at revision `compacted`.
     async fn live_versions(&self, compacted: i64) -> Result<LiveVersions, RewriteError> {
         let to = self.edit.to.unwrap_or(i64::MAX).min(compacted);
         let mut live = LiveVersions::new();
@@ -399,7 +399,8 @@ impl Rewriter<'_> {
 /// The granted TTL in seconds, if known, by lease ID. IDs are unsigned to sort like the `lease` bucket's keys.
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
-/// Adds the lease `id` to the `leases` that the output needs; 0 means no lease. `to` is only used in the error.
+/// Records in `leases` that the output needs lease `id`, unless `id` is 0 (no lease). Fails if there are too many
+/// leases; the error names the target revision `to`.
 fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
         return Err(RewriteError::Leases(to));

@@ -125,8 +125,8 @@ impl DatabaseWriter {
         self.append_to_node(level, item);
     }
 
-    /// Writes out the full node at `level`. A branch node moves its last item to the next node, so that node cannot end
-    /// up with only one child.
+    /// Writes the full node at `level` as a page. A branch node first passes its last item on to its successor, so that
+    /// the successor cannot end up with only one child.
     fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
             return self.flush_node(level);
@@ -148,7 +148,6 @@ impl DatabaseWriter {
         node.items.push(item);
     }
 
-    /// Writes the node at `level` as a page, and adds a pointer to it to the level above.
     fn flush_node(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
         let key = node.items.first().map(|it| it.key.clone()).unwrap_or_default();

@@ -136,12 +136,12 @@ fn is_same_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
     taken.time == job.time || is_copy
 }
 
-/// Whether `taken` was requested before this cluster was created. Rules out a concurrent cluster of the same name.
+/// Whether the stored backup `taken` was requested before this cluster was created. If not, it may belong to another
+/// live cluster with the same name.
 fn predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
     taken.time < job.cluster_since.unwrap_or(job.time)
 }
 
-/// The relation between a requested backup and a backup with the same name from an earlier cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EarlierBackupMatch {
     /// The request refers to the earlier backup.
@@ -153,7 +153,7 @@ enum EarlierBackupMatch {
     Other,
 }
 
-/// An EtcdBackup created less than this long after its EtcdCluster is assumed to be a copy from an earlier cluster.
+/// An EtcdBackup created within this time after its EtcdCluster is assumed to be a copy of an earlier cluster's.
 const ASSUME_COPY_WITHIN: SignedDuration = SignedDuration::from_mins(10);
 /// An EtcdBackup created at least this long after its EtcdCluster is assumed to request a new backup. Before that, it
 /// could be a copy made during a disaster recovery.
@@ -177,7 +177,6 @@ fn match_earlier_backup(job: &BackupJob) -> EarlierBackupMatch {
     }
 }
 
-/// The key hash and authentication state read from a snapshot.
 struct SnapshotSummary {
     keys: KeyHash,
     authentication: bool,

@@ -64,7 +64,7 @@ pub enum BackupError {
         /// The revision that the linearizable read returned.
         confirmed: i64,
     },
-    /// This backup precedes an in-place restore, and the store cannot provide that restore's target.
+    /// The store cannot restore the target of the in-place restore that this backup precedes.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchError>),
     /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.

@@ -17,7 +17,6 @@ use super::{
     store::is_access_denied,
 };
 
-/// The maximum number of backups that an error or result lists.
 pub(super) const MAX_LISTED_BACKUPS: usize = 5;
 
 /// An error while listing the backups in a store or reading a manifest.
@@ -63,7 +62,6 @@ impl fmt::Display for StoredBackup {
     }
 }
 
-/// Formats the first few `backups` for an error message.
 pub(super) fn format_backup_list(backups: &[StoredBackup]) -> String {
     let listed: Vec<String> =
         backups.iter().take(MAX_LISTED_BACKUPS).map(StoredBackup::to_string).collect();
@@ -100,9 +98,8 @@ pub(super) async fn list_cluster_files(
 pub(super) struct ClusterFiles {
     /// The manifests of the full backups, newest first.
     pub(super) manifests: Vec<Path>,
-    /// The change log files of each history, sorted by first revision.
+    /// The change log files of each `HistoryId`, sorted by first revision.
     pub(super) log: BTreeMap<HistoryId, Vec<LogFileEntry>>,
-    /// Every file that was listed.
     all: BTreeSet<Path>,
 }
 
@@ -113,7 +110,7 @@ impl ClusterFiles {
     }
 }
 
-/// Groups the change log files among `files` by history, sorted by first revision.
+/// Groups the change log files among `files` by `HistoryId`, and sorts each group by first revision.
 pub(super) fn group_log_files<'a>(
     files: impl IntoIterator<Item = &'a Path>,
 ) -> BTreeMap<HistoryId, Vec<LogFileEntry>> {

@@ -31,10 +31,8 @@ const MEMBER_DIR: &str = "member";
 
 /// The maximum wait for the sidecar etcd to serve. Replaying a WAL of several gigabytes is slow.
 const SIDECAR_STARTUP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-/// The delay between attempts to connect to the sidecar etcd.
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Copies the data directory into the staging directory.
 pub(super) async fn copy_to_staging(
     job: &CopyJob,
     context: &AgentContext,

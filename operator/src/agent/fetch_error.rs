@@ -43,7 +43,7 @@ pub enum FetchError {
     NotFound {
         name: String,
         cluster: String,
-        /// The names of the newest backups that do exist.
+        /// The names of the newest backups in the store, to list in the error message.
         others: Vec<String>,
     },
     #[error(
@@ -52,7 +52,7 @@ pub enum FetchError {
     )]
     Several {
         cluster: String,
-        /// The matching backup of each cluster.
+        /// One matching backup for each cluster that had this name.
         found: Vec<StoredBackup>,
     },
     #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", describe_target(*.to), format_backup_list(.others))]
@@ -216,7 +216,7 @@ pub enum RawSnapshotError {
     #[error("file {file} was not found in the store{}", describe_nearby_files(.nearby))]
     NotFound {
         file: String,
-        /// Some files that exist near that path.
+        /// Files near the missing snapshot, listed to help the user correct the path.
         nearby: Vec<String>,
     },
     /// The source changed while it was being copied.
@@ -229,7 +229,7 @@ pub enum RawSnapshotError {
          contains `member`", describe_nearby_files(.nearby))]
     NoDataDir {
         folder: String,
-        /// Some files that exist near that directory.
+        /// Files near the missing data directory, listed to help the user correct the path.
         nearby: Vec<String>,
     },
     #[error("{0} is empty")]

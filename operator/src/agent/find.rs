@@ -34,9 +34,8 @@ const MAX_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 pub(super) struct BackupQuery<'a> {
     /// Name of a backup, or `latest`.
     pub(super) from: &'a str,
-    /// Whether `from` is always a backup's name, even if it is `latest`.
+    /// Whether to treat `latest` in `from` as a literal backup name, and not as the alias for the newest backup.
     pub(super) by_name: bool,
-    /// The revision or time to restore to.
     pub(super) to: Option<RestoreTarget>,
     /// The path prefix of all objects in the store.
     pub(super) prefix: &'a str,
@@ -103,7 +102,7 @@ async fn not_found_error(
     })
 }
 
-/// Searches the files of one cluster UID for a match.
+/// Returns the backups and log files that match `query` among `files`, which belong to one cluster UID.
 async fn search_cluster_files(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -231,7 +230,7 @@ fn select_for_revision(
     Vec::new()
 }
 
-/// Looks up `time` in the change log. Returns the cluster's history at that time, the last revision that the log
+/// Looks up `time` in the change log. Returns the cluster's `HistoryId` at that time, the last revision that the log
 /// records by then, and the log's timestamp for that revision. Returns `None` if the log does not cover `time`.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,

@@ -44,7 +44,6 @@ use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, error::error_chain};
 
 /// The timeout from the start of a request to the start of its response. Allows for one upload part on a slow link.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The maximum wait between two chunks of a response body.
 const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// If the store has never responded and DNS lookups have failed for this long, the host name is assumed to be wrong.
 const DNS_FAILURE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -182,7 +181,6 @@ impl<C> TimeoutClient<C> {
     }
 }
 
-/// A response body that fails if no chunk arrives within `BODY_IDLE_TIMEOUT`.
 struct IdleTimeoutBody {
     body: Incoming,
     idle_timer: Pin<Box<Sleep>>,
@@ -194,7 +192,6 @@ impl IdleTimeoutBody {
     }
 }
 
-/// The store stopped sending in the middle of a response.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the store sent nothing for {BODY_IDLE_TIMEOUT:?}")]
 struct ResponseStalled;

@@ -27,7 +27,6 @@ pub type RequestHandler = Arc<dyn Fn(&str) -> (StatusCode, String) + Send + Sync
 pub type HttpServerStarter =
     dyn Fn(SocketAddr, RequestHandler) -> BoxFuture<'static, io::Result<()>> + Send + Sync;
 
-/// The time limit for a connection, which serves one request.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Binds a TCP listener to `address` and serves `handler` in a background task.

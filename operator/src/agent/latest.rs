@@ -1,6 +1,6 @@
-//! Finds the latest state of a cluster in a store: the highest revision of its newest history.
+//! Finds the latest state of a cluster in a store: the highest revision since its last restore or quorum recovery.
 //!
-//! If the store knows of later writes than it can restore, the search fails rather than return an older state.
+//! If the store's files show later writes that cannot be restored, the search fails rather than return an older state.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) async fn find_latest_state(
 }
 
 /// Returns the highest revision that the store can restore for the cluster of `job`. Returns `None` if the store cannot
-/// be read, or if its newest history has a different number of quorum recoveries than `job`.
+/// be read, or if its latest backups record a different number of quorum recoveries than `job`.
 pub(super) async fn restorable_revision(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -101,8 +101,8 @@ fn select_latest_state(
     }
 }
 
-/// Returns the newest backup of the history with the most quorum recoveries. Comparing times is not enough: a backup
-/// records when it was requested, which may be before a quorum recovery even if the snapshot was taken after it.
+/// Returns the newest of the backups that record the most quorum recoveries. Times alone are not enough: a backup's
+/// time is its request time, which may precede a quorum recovery even if the snapshot was taken after it.
 fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(HistoryId { cluster, .. }) = history_id_of(&backups[0]) else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
@@ -111,8 +111,8 @@ fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Returns the last revision in orphaned log files: files that are newer than all `backups`, and belong to a history
-/// that has no backup in the store.
+/// Returns the last revision in orphaned log files: files that are newer than all `backups`, and belong to a
+/// `HistoryId` that has no backup in the store.
 fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));

@@ -18,7 +18,6 @@ pub(super) const PLAIN_FORMAT_VERSION: u32 = 1;
 /// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
 pub(super) const PACKED_FORMAT_VERSION: u32 = 2;
 
-/// The snapshot file suffixes: plain, compressed, encrypted, and both.
 const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];
 
 pub(super) fn snapshot_suffix(compressed: bool, recipients: &[String]) -> &'static str {
@@ -31,7 +30,8 @@ pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
     Some(replace_suffix(file, suffix, MANIFEST_SUFFIX))
 }
 
-/// Truncates a long public key for the manifest. A post-quantum key would fill half of the termination message.
+/// Truncates a long `age` public key for the manifest, which is sent in the size-limited termination message. A whole
+/// post-quantum key would fill half of that message.
 pub(super) fn truncate_recipient(recipient: &str) -> String {
     const X25519_RECIPIENT_LENGTH: usize = 62;
     match recipient.trim().split_at_checked(X25519_RECIPIENT_LENGTH) {
@@ -130,7 +130,6 @@ pub(super) fn may_belong_to_backup(file: &Path, name: &str) -> bool {
 }
 
 pub(super) const MANIFEST_SUFFIX: &str = ".json";
-/// The file suffix of an uncompressed, unencrypted snapshot.
 pub(super) const PLAIN_SNAPSHOT_SUFFIX: &str = ".db";
 
 #[cfg(test)]

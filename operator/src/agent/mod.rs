@@ -338,7 +338,7 @@ impl Agent {
         Ok(self.run_boxed(context).await?.map(|it| it.done))
     }
 
-    /// Erases the future's type, so that the agents are compiled here once, and not again in each calling crate.
+    /// Runs the subcommand as a boxed future, so that it is compiled once here, not again in each calling crate.
     #[inline(never)]
     fn run_boxed<'a>(&'a self, context: &'a AgentContext) -> BoxFuture<'a, AgentResult> {
         Box::pin(self.run_subcommand(context))

@@ -1,4 +1,4 @@
-//! Opens mounted directories as object stores, and deletes killed agents' partial uploads from a store volume.
+//! Opens mounted directories as object stores, and deletes partial uploads that killed agents left in a store.
 //!
 //! Invariants: complete files are never deleted here.
 

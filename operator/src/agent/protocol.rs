@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::api::BackupWaitReason;
 
-/// Message fragment for an encrypted backup without a configured decryption key. The caller adds the subject before it
-/// and the spec field after it.
+/// The middle of the error message for an encrypted backup without a decryption key. The caller prepends a subject,
+/// such as "the backup", and appends the spec field to set.
 pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
      Secret and reference it in";
 
@@ -132,7 +132,6 @@ pub(crate) struct RestoredState {
     pub(crate) skipped: Vec<String>,
 }
 
-/// Appends a machine-readable `reason` to the termination message of a failed backup.
 pub(super) fn append_reason(message: &str, reason: BackupWaitReason) -> String {
     format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }

@@ -28,7 +28,6 @@ use crate::{
     database::{Database, DatabaseMetadata, RewriteOptions, hash_kv},
 };
 
-/// The maximum number of nearby files that a "not found" error lists.
 const MAX_LISTED_FILES: usize = 5;
 
 /// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
@@ -177,7 +176,7 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
     Vec::new()
 }
 
-/// Returns the verified checksum, or `None` for a member's `db` file, which has none.
+/// Passes on the result of a checksum verification, but returns `None` for a member's `db` file, which has no checksum.
 fn allow_missing_checksum(
     checked: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,

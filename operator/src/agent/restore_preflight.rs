@@ -1,8 +1,8 @@
 //! The preflight check for an in-place restore, run by the backup that precedes it. Verifies that the store can reach
 //! the restore target and that the keys decrypt every file needed.
 //!
-//! Invariants: a missing key is reported before any other error, because the user may choose to restore without this
-//! backup.
+//! Invariants: a missing decryption key is reported even if the backup also failed, because the user may choose to skip
+//! the backup and restore anyway.
 
 use std::sync::Arc;
 

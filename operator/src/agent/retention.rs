@@ -23,7 +23,7 @@ pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBac
     last.copied().chain(days).chain(weeks).collect()
 }
 
-/// Groups `times` by the period that `span` returns, and returns the last time in each of the newest `spans` groups.
+/// Returns the last of `times` in each of the newest `spans` periods. `span` maps a time to its period, such as a day.
 fn last_per_period<T: PartialEq>(
     times: &BTreeSet<Timestamp>,
     spans: u32,

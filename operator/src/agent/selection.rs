@@ -19,11 +19,11 @@ use super::{
 #[derive(Clone, Debug)]
 pub(super) struct RestoreSelection {
     pub(super) stored: StoredBackup,
-    /// The change log files to replay after the backup.
     pub(super) log: Vec<Path>,
     /// The target revision. `None` means the backup's own revision.
     pub(super) to: Option<i64>,
-    /// When the change log is tested: the tested backup's compaction revision, to which the restored data is compacted.
+    /// The revision at which to compact the restored data, so that it matches the backup it is compared with. Set only
+    /// when a restore test replays the change log.
     pub(super) compact: Option<i64>,
     /// The result contains every write that was acknowledged before this time.
     pub(super) time: Option<Timestamp>,
@@ -32,7 +32,7 @@ pub(super) struct RestoreSelection {
 }
 
 impl RestoreSelection {
-    /// A backup with the log files that lead from it to revision `to`.
+    /// Selects the backup `stored` and the log `files` to replay onto it, up to revision `to`.
     pub(super) fn with_log_files(stored: StoredBackup, files: Vec<LogFileEntry>, to: i64) -> Self {
         let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
         let time = whole.chain([stored.manifest.time]).max();

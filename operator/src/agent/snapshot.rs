@@ -20,7 +20,6 @@ use crate::tls::hex;
 /// The maximum wait for data. A member that cannot read its disk sends empty messages forever.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The length of the SHA-256 checksum at the end of a snapshot.
 const CHECKSUM_BYTES: usize = 32;
 /// Database page sizes are a multiple of this many bytes. `etcdctl` uses the same value to detect a trailing checksum.
 pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
@@ -54,7 +53,6 @@ pub(super) struct VerifiedSnapshot {
     pub(super) sha256: String,
 }
 
-/// Verifies a snapshot's trailing checksum incrementally.
 #[derive(Default)]
 pub(super) struct ChecksumVerifier {
     size: u64,
@@ -84,7 +82,6 @@ impl ChecksumVerifier {
     }
 }
 
-/// Reads a member's snapshot into a file.
 pub(super) async fn download_snapshot(
     client: &mut Client,
     staging: &Arc<dyn ObjectStore>,

@@ -18,7 +18,7 @@ use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_repla
 /// The staging file name of a downloaded snapshot that still has to be rewritten.
 pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 
-/// The magic bytes and names of formats that are recognized but not supported. Only zstd and binary `age` are.
+/// The magic bytes and names of unsupported file formats. Only zstd and binary `age` files can be unpacked.
 const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (b"\x1f\x8b", "gzip"),

@@ -59,7 +59,7 @@ fn snapshot_path(manifest: &Manifest) -> Result<Path, BackupError> {
     path.map_err(|error| BackupError::Upload(manifest.path.clone(), error.into()))
 }
 
-/// Writes the manifest, which commits the backup.
+/// Uploads the manifest. The backup counts as complete from then on.
 pub(super) async fn upload_manifest(
     store: &Arc<dyn ObjectStore>,
     manifest: &Manifest,

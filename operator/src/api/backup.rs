@@ -158,7 +158,6 @@ pub enum BackupWaitReason {
 }
 
 impl EtcdBackupStatus {
-    /// Returns this status with the `reason` and `message` that explain why the backup is not complete.
     pub(crate) fn with_wait_reason(self, reason: BackupWaitReason, message: String) -> Self {
         Self { reason: Some(reason), message: Some(message), ..self }
     }

@@ -36,7 +36,6 @@ impl ClientService {
         self.metadata.is_empty() && self.spec.is_empty()
     }
 
-    /// Returns a message for each invalid setting in `spec.clientService`.
     pub(super) fn validation_errors(&self) -> Vec<String> {
         let path = "spec.clientService";
         let mut errors = Vec::new();

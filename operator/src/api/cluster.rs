@@ -192,7 +192,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
 }
 
 impl EtcdCluster {
-    /// Whether the status has recorded a cluster ID.
+    /// Whether the cluster has been bootstrapped, that is, its status has an etcd cluster ID.
     pub(crate) fn is_bootstrapped(&self) -> bool {
         self.status.as_ref().is_some_and(|status| status.cluster_id.is_some())
     }

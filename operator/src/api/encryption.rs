@@ -22,7 +22,6 @@ pub struct Encryption {
     pub recipients: Vec<String>,
 }
 
-/// An `age` public key.
 pub(crate) type Recipient = Box<dyn age::Recipient + Send + Sync>;
 
 /// The reason why a list of `age` recipients is invalid.

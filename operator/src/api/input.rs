@@ -19,16 +19,14 @@ use crate::k8s::quantity;
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
-/// The fields that receive a scalar written in place of an object. For example, `storage: 8Gi` sets `storage.size`.
+/// The fields that a scalar sets if it is written in place of their parent: `storage: 8Gi` sets `storage.size`.
 const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
-/// The schema `format` of a Kubernetes quantity.
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
-/// The schema `format` of a restore target. Like a quantity it is an integer or a string, but its syntax differs.
+/// The schema `format` of a restore target. It tells such a field from a quantity, which is also an integer or string.
 pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 
-/// The normalized fields of a spec, and the errors found while parsing it.
 pub(super) struct ParsedSpec {
     fields: Map<String, Value>,
     errors: Vec<SpecError>,
@@ -294,7 +292,7 @@ fn drop_duplicate_defaults(mut written: Map<String, Value>, schema: &Value) -> M
     written
 }
 
-/// Whether the value `bare` may stand for the object at `path`. False if `bare` is an array or `path` is `spec`.
+/// Whether `bare` may be shorthand for the object at `path`, as in `storage: 8Gi`. Never for an array or `spec` itself.
 fn can_be_shorthand(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }

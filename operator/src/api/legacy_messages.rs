@@ -1,7 +1,7 @@
-//! Reads the messages of builds that had no typed status fields.
+//! Infers state from the status messages of earlier operator builds, which had no dedicated status fields for it.
 //!
-//! This is the only place where the operator matches its own text. The strings are those that earlier builds wrote, so they
-//! must not follow a rewording. Each function is a fallback for a status that lacks the typed field.
+//! This is the only place where the operator matches its own text. The strings are what earlier builds wrote, so do not
+//! change them when a current message is reworded. Each function is a fallback for a status that lacks the typed field.
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 

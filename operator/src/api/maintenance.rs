@@ -60,7 +60,7 @@ const MAX_CRON_OCCURRENCES: usize = 300;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WindowState {
     Open,
-    /// Closed. Holds the next opening time, if there is one.
+    /// The window is closed. Holds the next opening time, if there is one.
     Closed(Option<Timestamp>),
 }
 
@@ -114,7 +114,7 @@ impl MaintenanceWindow {
 }
 
 impl Maintenance {
-    /// One message for each window whose schedule never fires.
+    /// Returns a warning for each window whose cron schedule never fires.
     pub(crate) fn never_opening_warnings(&self) -> impl Iterator<Item = String> {
         let schedules = self.windows.iter().map(|window| &window.schedule);
         let never = schedules.filter(|it| it.parse::<Schedule>().is_ok_and(|it| it.never_fires()));

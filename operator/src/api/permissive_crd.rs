@@ -1,9 +1,9 @@
 //! Relaxes the derived schemas into the CRDs that are installed, leaving validation to the operator ([`super::input`]).
 //!
-//! Flux with `force` and `kubectl apply --force` treat a rejected update as an immutable field, and delete the object
-//! with everything that it owns. So the API server accepts any EtcdCluster `spec`, even with unknown fields, except for
-//! a non-integer `size` (the scale subresource needs a number) and a scalar in place of a group of fields. For the
-//! other kinds it rejects what the previous release cannot parse; see [`retained_keywords`].
+//! If an update is rejected, Flux with `force` and `kubectl apply --force` delete the object and everything it owns. So
+//! the API server accepts any EtcdCluster `spec`, even with unknown fields, except for a non-integer `size` (the scale
+//! subresource needs a number) and a scalar in place of a group of fields. For the other kinds it rejects what the
+//! previous release cannot parse; see [`retained_keywords`].
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
@@ -27,7 +27,7 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
     "x-kubernetes-validations",
 ];
 
-/// An object that has one of these fields may be written as a scalar: `tls: true`, `clusterRef: demo`.
+/// Fields whose parent object may be written as a scalar shorthand, as in `tls: true` or `clusterRef: demo`.
 const SHORTHAND_FIELDS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// Fields that keep their CRD defaults, because `kubectl get` and `kubectl scale` read them.
@@ -36,8 +36,8 @@ const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Returns the validation keywords that the CRD of `kind` keeps, so that a rollback of the operator is safe. Earlier
-/// releases fail to list any objects of a kind if they cannot parse one of them, such as one with `clusterRef: demo`.
+/// Returns the validation keywords that the CRD of `kind` still enforces, so that the operator can be rolled back. One
+/// unparsable object, such as one with `clusterRef: demo`, stops earlier releases from listing that kind.
 fn retained_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.

@@ -14,14 +14,13 @@ use super::{
 };
 
 const ETCD_CONTAINER: &str = "etcd";
-/// Names of the volumes that the operator adds to a member pod.
 const RESERVED_VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
 /// Mount paths of the operator's volumes, including the data volume.
 const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA_BUNDLE_MOUNT];
 /// The name by which the user's containers mount the data volume. Its real name contains the cluster's UID.
 const DATA_VOLUME_ALIAS: &str = "data";
 
-/// Pod spec fields that also exist directly under `spec.podTemplate`, where they predate `spec.podTemplate.spec`.
+/// Pod spec fields that users can also set directly under `spec.podTemplate`, which is their older location.
 const POD_TEMPLATE_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
@@ -43,7 +42,6 @@ const RESERVED_POD_FIELDS: [&str; 7] = [
     "subdomain",
 ];
 
-/// Fields that users may add to the etcd container.
 const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
     ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
@@ -65,7 +63,6 @@ impl PodTemplate {
         serde_json::from_value(all).unwrap_or_else(|_| self.clone())
     }
 
-    /// Returns the validation errors of `spec.podTemplate.spec`, each naming its field.
     pub(super) fn validation_errors(&self) -> Vec<String> {
         let prefix = "spec.podTemplate.spec";
         let mut errors = Vec::new();
@@ -130,7 +127,7 @@ impl PodTemplate {
         array_items(&self.spec, "containers").filter(|it| it["name"] != ETCD_CONTAINER)
     }
 
-    /// Whether pod readiness also depends on sidecars, native ones included, or readiness gates, and not only on etcd.
+    /// Whether pod readiness depends on more than etcd: on sidecars (including native sidecars) or on readiness gates.
     pub(crate) fn has_extra_readiness_checks(&self) -> bool {
         let mut init_containers = array_items(&self.spec, "initContainers");
         self.sidecars().next().is_some()
@@ -169,7 +166,6 @@ impl PodTemplate {
     }
 }
 
-/// Whether `path` is a directory that the operator mounts, or lies below one.
 fn is_in_operator_mount(path: &str) -> bool {
     let mut cleaned = PathBuf::new();
     for component in Path::new(path).components() {
@@ -182,7 +178,6 @@ fn is_in_operator_mount(path: &str) -> bool {
     RESERVED_MOUNT_PATHS.iter().any(|mount| cleaned.starts_with(mount))
 }
 
-/// Points every mount of [`DATA_VOLUME_ALIAS`] at the data volume.
 fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
     fn array_items_mut<'a>(
         object: &'a mut Value,

@@ -15,7 +15,6 @@ use serde_json::{Map, Value};
 
 use super::schema;
 
-/// Prefix of the operator's own labels and annotations.
 const OPERATOR_KEY_PREFIX: &str = "etcd.etcd.io/";
 
 /// Labels that users cannot set: those of the selector and of the StatefulSet controller.

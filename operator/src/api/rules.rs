@@ -12,7 +12,7 @@ use super::{
     google_audiences, has_secret_key, parse_recipients,
 };
 
-/// The annotation that keeps Argo CD from deleting PVCs.
+/// The annotation that keeps Argo CD from deleting PVCs. Users cannot set it in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 
 pub(super) type ValidationErrors = Vec<String>;
@@ -207,7 +207,6 @@ impl Restore {
 }
 
 impl Store {
-    /// Returns an error message if the store's credential settings are missing or incomplete.
     fn credentials_error(&self) -> Option<&'static str> {
         let named = self.credentials().is_some() || self.service_account_name().is_some();
         let google = self.gcs.as_ref().filter(|it| it.service_account_name.is_some());

@@ -17,7 +17,7 @@ pub struct Schedule(Cron);
 impl FromStr for Schedule {
     type Err = CronError;
 
-    /// Rejects expressions with six fields, whose meaning would be ambiguous.
+    /// Parses a five-field cron expression. Rejects six fields, whose meaning would be ambiguous.
     fn from_str(text: &str) -> Result<Self, CronError> {
         let parser =
             CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();

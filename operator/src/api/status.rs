@@ -115,7 +115,7 @@ pub struct PendingApproval {
 }
 
 impl EtcdClusterStatus {
-    /// Whether the bootstrap has recorded the first members, and none of them has answered yet.
+    /// Whether the cluster is bootstrapping: the status lists its initial members, but none of them has responded yet.
     pub(crate) fn is_awaiting_first_members(&self) -> bool {
         let mut conditions = self.conditions.iter();
         let is_bootstrapping =
@@ -124,12 +124,12 @@ impl EtcdClusterStatus {
         is_new && self.members.iter().all(|it| it.version.is_none())
     }
 
-    /// Whether the status has a cluster ID, and the bootstrap no longer waits for a first member to answer.
+    /// Whether the cluster has started: the status has a cluster ID, and [`Self::is_awaiting_first_members`] is false.
     pub(crate) fn has_started(&self) -> bool {
         self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
 
-    /// Returns a copy without the fields that CRDs before revision 25 lack.
+    /// Returns the status without the restore and recovery fields that CRDs before revision 25 lack.
     pub(crate) fn without_restore_fields(self) -> Self {
         let (recovered_at, logged_revision, restore) = (None, None, None);
         Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }

@@ -286,7 +286,7 @@ const fn credential(key: &'static str, variable: &'static str, optional: bool) -
     Credential { key, variable, optional }
 }
 
-/// The Secret key with the proxy URL. The URL may contain a password, so it must not appear in a pod spec.
+/// The Secret key with the proxy URL. It is read from the Secret because it may contain a password.
 const PROXY_CREDENTIAL: Credential = credential("HTTPS_PROXY", STORE_PROXY, true);
 
 const WORKLOAD_IDENTITY_CREDENTIALS: &[Credential] = &[PROXY_CREDENTIAL];

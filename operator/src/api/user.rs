@@ -62,7 +62,7 @@ pub struct EtcdUserSpec {
 }
 
 impl<'de> Deserialize<'de> for EtcdUserSpec {
-    /// Never fails because of a field's value; see [`super::input`].
+    /// Records invalid fields in `refused` instead of failing; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdUser::crd()));
         let mut input = ParsedSpec::parse(Value::deserialize(deserializer)?, &SCHEMA);

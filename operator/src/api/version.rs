@@ -13,12 +13,11 @@ pub struct EtcdVersion {
 /// Maximum number of concurrent learners on etcd versions where the limit is configurable. etcd's default is 1.
 pub const MAX_LEARNERS: usize = 2;
 
-/// A supported etcd minor release and its patch requirements.
 struct MinorRelease {
     minor: u16,
     /// Oldest patch that a cluster may be created with or moved to.
     least: u16,
-    /// The known bug in patches older than `least`.
+    /// A description of the known bug that rules out patch releases older than `least`.
     fault: &'static str,
     /// Oldest patch of the previous minor release that can run alongside this one during an upgrade or downgrade.
     min_previous_patch: u16,

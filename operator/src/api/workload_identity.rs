@@ -1,6 +1,5 @@
 //! Derives the token audiences for Google Workload Identity Federation from a provider name.
 
-/// The audiences needed to exchange a ServiceAccount token for a Google access token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TokenAudiences {
     /// The audience of the projected ServiceAccount token.

@@ -38,7 +38,8 @@ pub trait Dial: Send + Sync {
     }
 
     /// Sends an HTTP GET to `host:port` and returns the body. Used for metrics, which a member serves even when it
-    /// serves no clients. The default implementation returns an error, so such a member counts as unresponsive.
+    /// serves no clients. The default implementation returns an error, so a member that serves only metrics counts as
+    /// unresponsive.
     fn page(
         &self,
         host: &str,

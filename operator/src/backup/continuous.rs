@@ -19,8 +19,8 @@ fn stall_timeout(backups: &BackupsView) -> SignedDuration {
     MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
-/// Returns the `BackedUp` condition for continuous backup. Returns `None` if continuous backup is disabled, or if it is
-/// not behind but has no archiver pod or no recovery window yet.
+/// Returns the `BackedUp` condition for continuous backup, or `None` if continuous backup is disabled. Also returns
+/// `None` while there is no archiver pod or no recovery window yet, unless archiving has fallen behind.
 pub(super) fn continuous_condition(
     backups: &BackupsView,
     now: Timestamp,

@@ -15,7 +15,7 @@ use crate::{
 /// The label that Velero puts on every object that it restores.
 const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
-/// The largest offset behind UTC. A user may name a backup after the local time.
+/// The furthest that any time zone is behind UTC. Allows for backup names that contain a local time.
 const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
 /// Whether `backup` is a copy that refers to an earlier cluster. `cluster_id` is the current etcd cluster ID.

@@ -12,9 +12,9 @@ use crate::{
     observe::{BackupsView, DrillCluster},
 };
 
-/// An error fails a drill once the drill is this old. Until then, the store may just be briefly unavailable.
+/// An error fails a restore test (drill) only once the drill is this old, as the store may be just briefly unavailable.
 const DRILL_ERROR_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
-/// The time limit for a drill, whatever the size of the backup. Pods that download a backup are terminated by then.
+/// The time limit for a restore test (drill) of any size. Pods that download a backup are terminated by then.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 #[derive(Clone, Debug, PartialEq, Eq)]

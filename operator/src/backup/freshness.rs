@@ -11,7 +11,7 @@ use crate::{
     observe::BackupsView,
 };
 
-/// The latest backup counts as too old this long after the second scheduled backup in a row was missed.
+/// The grace period between the second consecutive missed scheduled backup and the latest backup counting as too old.
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The status, reason and message of the `BackedUp` condition.
@@ -66,7 +66,6 @@ pub fn backed_up_condition(
     }
 }
 
-/// Appends the last drill's warning, if any, to the condition's message.
 fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): BackedUpCondition) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
@@ -75,7 +74,6 @@ fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): Backe
     (holds, reason, message)
 }
 
-/// Returns a false `BackedUp` condition if the last drill failed to restore its backup.
 fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
     let drill = &backups.drill;
     backups.options.drill.as_ref()?;

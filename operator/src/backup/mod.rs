@@ -1,7 +1,7 @@
 //! Backup decisions: attempts of an EtcdBackup, backup and drill schedules, and the `BackedUp` condition.
 //!
 //! Invariants: everything here is a pure function of the observed state and the time; persistent state lives in the
-//! status. One run makes up for any number of missed schedule times.
+//! status. If several scheduled times were missed, only one backup or drill runs.
 
 mod attempt;
 mod continuous;

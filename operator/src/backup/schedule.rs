@@ -16,7 +16,7 @@ pub struct DueBackup {
     pub time: Timestamp,
 }
 
-/// Returns the scheduled backup that is due, if any. One backup makes up for any number of missed schedule times.
+/// Returns the scheduled backup that is due, if any. If several scheduled times were missed, only one backup is due.
 #[must_use]
 pub fn due_backup(cluster: &str, backups: &BackupsView, now: Timestamp) -> Option<DueBackup> {
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;

@@ -1,7 +1,7 @@
 //! Classifies why an etcd member exited, from its container's termination message.
 //!
-//! Invariants: only unambiguous log fragments are matched. For example, etcd prints `discovery failed` for any failed
-//! start.
+//! Invariants: only unambiguous log fragments are matched. For example, `discovery failed` is not matched, because etcd
+//! prints it for any failed start.
 //!
 //! The fragments come from etcd 3.5.21 and 3.6.16 run on damaged data directories; `operator/tests/last_words` has the
 //! full messages. The kubelet keeps the last 2048 bytes or 80 lines of the log (Kubernetes docs, "Customizing the

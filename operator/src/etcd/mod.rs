@@ -20,7 +20,7 @@ pub use failure::{CallFailed, LOGIN_REQUIRED_MESSAGE};
 use crate::api::version::EtcdVersion;
 pub use crate::compat::etcd::*;
 
-/// Timeout for calls that a member answers locally, or that either complete immediately or not at all.
+/// Timeout for calls that need no quorum, and for calls that hang if they do not complete immediately.
 pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.
 pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -154,9 +154,9 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether the member has ever started. Client URLs show this. A name does not, because initial members have one
-    /// before they start. A voter without a name has also started: it caught up and was promoted, but etcd lost the
-    /// request that publishes its name and client URLs.
+    /// Whether the member has ever started, which its client URLs show. A name proves nothing, because initial members
+    /// have one before they start. A voter without a name also counts as started: it was promoted from a learner, but
+    /// etcd lost the request that publishes its name and client URLs.
     #[must_use]
     pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())

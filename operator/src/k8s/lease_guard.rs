@@ -26,7 +26,6 @@ impl LeaseGuard {
         Self(Some(end))
     }
 
-    /// Fails if the Lease has expired.
     pub(crate) fn check(&self) -> Result<(), NotLeading> {
         let holds = self.0.as_ref().is_none_or(|until| Instant::now() < *until.borrow());
         holds.then_some(()).ok_or(NotLeading)

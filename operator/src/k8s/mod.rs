@@ -1,4 +1,4 @@
-//! Helpers for the Kubernetes API that know nothing about etcd.
+//! General Kubernetes API helpers that are not specific to etcd.
 
 pub mod concurrency_limit;
 pub(crate) mod lease_guard;

@@ -6,7 +6,6 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// A namespaced Kubernetes resource type that the operator can read and write.
 pub(crate) trait Namespaced:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()>
     + Serialize

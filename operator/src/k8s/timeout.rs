@@ -18,8 +18,9 @@ use tower::{BoxError, Layer, Service};
 
 /// Timeout for API reads, status writes and events. Even a busy API server responds within this time.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Timeout for writes that go through admission. It outlasts unresponsive webhooks, which are called in sequence for 10
-/// s each by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control", timeouts).
+/// Timeout for writes that go through admission. It is longer than the timeout of an unresponsive webhook: webhooks run
+/// in sequence, each for 10 s by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control",
+/// timeouts).
 pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The API server did not respond within [`REQUEST_TIMEOUT`].

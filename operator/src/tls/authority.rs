@@ -35,8 +35,8 @@ const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
-/// The time after which all clients are assumed to trust a new CA. By then, every certificate loaded with an older CA
-/// bundle has expired, so even clients that read their files only at startup have restarted.
+/// The time after which all clients are assumed to trust a new CA. Even a client that reads its files only at startup
+/// must have restarted by then, because the certificate that it loaded with the old CA bundle has expired.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
 impl CertKeyPair {
@@ -132,8 +132,8 @@ impl RotatingCa {
         Ok(None)
     }
 
-    /// Whether the current CA can be replaced before it is due. That requires that it is a legacy Ed25519 CA, that the
-    /// next CA is not, and that all clients trust the next CA.
+    /// Whether the current CA can be replaced ahead of schedule: it has a legacy Ed25519 key, the next CA does not, and
+    /// all clients already trust the next CA.
     fn can_rotate_early(&self, now: Timestamp) -> Result<bool, TlsError> {
         let is_better = self.current.is_legacy_ed25519_ca() && !self.next.is_legacy_ed25519_ca();
         Ok(is_better && self.is_next_ca_trusted(now)?)
@@ -181,7 +181,6 @@ impl RotatingCa {
             || cluster().is_some() && both.iter().any(|it| cluster_name_from_ca(it) == cluster())
     }
 
-    /// Returns the CA that signed `certificate`, if it is one of these.
     pub(super) fn signer_of(&self, certificate: &str) -> Option<&CertKeyPair> {
         let mut both = [&self.current, &self.next].into_iter();
         both.find(|it| is_chain_signed_by(certificate, &it.certificate))

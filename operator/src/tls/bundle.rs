@@ -1,11 +1,10 @@
-//! The reader for CA bundles that users provide, for members and for backup stores.
+//! Parses the CA bundles that users provide for members and for backup stores.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 
 const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const PEM_END: &str = "-----END CERTIFICATE-----";
-/// The first bytes of a DER certificate.
 const DER_PREFIX: &[u8] = &[0x30, 0x82];
 
 /// The error for a CA bundle that has no certificate, or a damaged one.

@@ -137,7 +137,6 @@ fn describe_verification_error(
     plain.unwrap_or(&message).to_owned()
 }
 
-/// Returns the first of `names` that the certificate's SANs cover.
 pub(super) fn first_name_in_sans(
     certificate: &str,
     names: &[String],
@@ -195,7 +194,6 @@ pub(super) fn cluster_name_from_ca(authority: &str) -> Option<String> {
     made.ok().flatten()
 }
 
-/// Returns the DNS names and IP addresses in a certificate's SANs.
 pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, TlsError> {
     inspect_leaf(certificate, collect_alt_names)
 }

@@ -55,7 +55,7 @@ impl TlsClient {
         Self::from_server_name(authorities, own, name)
     }
 
-    /// Like [`Self::new`], but expects as server name the first of `names` in the SANs of certificate `server`.
+    /// Like [`Self::new`], but the expected server name is the first of `names` that the certificate `server` covers.
     pub fn from_server_certificate(
         authorities: &[String],
         own: Option<&CertKeyPair>,
@@ -89,7 +89,7 @@ impl TlsClient {
         Ok(Self { config: Arc::new(config), name, presented: Arc::default() })
     }
 
-    /// Returns a copy for connecting to one server. The copy has not recorded a server certificate yet.
+    /// Returns a copy for connecting to another server, with [`Self::presented_certificate`] reset to `None`.
     #[must_use]
     pub fn clone_for_new_server(&self) -> Self {
         Self { presented: Arc::default(), ..self.clone() }

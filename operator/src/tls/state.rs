@@ -30,7 +30,7 @@ pub struct CertificatesState {
     pub trouble: Option<String>,
     /// A notice for users about the certificates in use.
     pub note: Option<String>,
-    /// IDs of CA bundles that members started with and that contain no current CA.
+    /// IDs of obsolete CA bundles: members started with them, but they contain none of the current CAs.
     pub useless: BTreeSet<String>,
 }
 

@@ -1,8 +1,8 @@
-//! Handles a detached change log: one that cannot be restored yet, as no full backup has a revision in its range.
+//! Handles a detached change log: a log that cannot be restored yet, because it has no full backup to replay onto.
 //!
 //! On a busy cluster, a backup's revision can be compacted, or too old to watch from, by the time its upload ends. The
-//! agent then starts the log at the current revision and keeps writing it while the next backup is taken. That backup's
-//! revision is thus in the log's range, however long the backup takes.
+//! agent then starts the log at the current revision and keeps writing it while the next backup is taken. The log thus
+//! covers that backup's revision, however long the backup takes.
 //!
 //! The agent requests a backup through its exit code, and keeps no state between runs. Before it exits, it stores an
 //! empty log file, which tells the next run that the backup has already been requested.
@@ -19,11 +19,10 @@ use super::{
     position::{PositionOrigin, newest_backup_revision},
 };
 
-/// The interval at which the agent repeats its backup request, since a request is lost if the pod is deleted. It
-/// exceeds ten minutes, because the kubelet restarts a container without back-off once it has run that long.
+/// The interval at which the agent exits again to request a full backup, because a request is lost if the pod is
+/// deleted. It exceeds ten minutes, after which the kubelet restarts a container without back-off.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
-/// The state of a change log that is waiting for a full backup.
 #[derive(Clone, Copy)]
 pub(super) struct DetachedLog {
     /// The lowest revision that a full backup may have for this log to continue from it without a gap.
@@ -32,8 +31,8 @@ pub(super) struct DetachedLog {
 }
 
 impl DetachedLog {
-    /// Returns the waiting state if `origin` is a detached log, and `None` otherwise. If the previous run has not
-    /// requested a full backup yet, returns the error that makes the agent exit and request one.
+    /// Returns a `DetachedLog` if `origin` is a log that still lacks a full backup, and `None` otherwise. If no backup
+    /// has been requested yet, returns the error that makes the agent exit and request one.
     pub(super) async fn resume(
         origin: PositionOrigin,
         writer: &mut LogWriter,
@@ -47,8 +46,8 @@ impl DetachedLog {
         Ok(Some(detached))
     }
 
-    /// Whether the store has a full backup that this log continues. After [`BACKUP_REQUEST_INTERVAL`] without one,
-    /// returns the error that requests a backup again. `writer` must have no buffered writes.
+    /// Whether the store has a full backup onto which this log can be replayed. After [`BACKUP_REQUEST_INTERVAL`]
+    /// without one, returns the error that requests a backup again. `writer` must have no buffered writes.
     pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,

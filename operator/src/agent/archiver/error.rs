@@ -68,7 +68,8 @@ impl ArchiverError {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
 
-    /// Whether the pod must be recreated: it lacks a cloud identity, which its ServiceAccount may have gained since.
+    /// Whether the pod must be recreated because it has no workload identity. Only a new pod picks up an identity that
+    /// was added to its ServiceAccount.
     pub(in super::super) fn needs_new_pod(&self) -> bool {
         matches!(self, Self::Store(StoreError::NoIdentity(_) | StoreError::NotIdentified(_)))
     }

@@ -15,7 +15,6 @@ use crate::agent::SAVED_REVISION_METRIC;
 /// The lower bound of the readiness timeout, so that transient delays do not fail the probe when the interval is short.
 const MIN_READINESS_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A shared handle to the log archiver's progress, from which `/readyz` and `/metrics` are served.
 #[derive(Clone)]
 pub(super) struct ArchiverHealth(Arc<Mutex<ArchiveProgress>>);
 
@@ -44,7 +43,7 @@ impl ArchiverHealth {
         *saved = ArchiveProgress { at: Instant::now(), has_saved: true, revision, bytes, ..*saved };
     }
 
-    /// Sets the revision that the store can restore, without counting that as progress.
+    /// Publishes the highest revision that the store can restore. Does not affect readiness.
     pub(super) fn set_restorable_revision(&self, revision: i64) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).revision = revision;
     }

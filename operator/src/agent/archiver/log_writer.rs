@@ -25,9 +25,7 @@ use crate::{
     etcd::{CallFailed, MemberClient},
 };
 
-/// The maximum number of concurrent lease TTL lookups.
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
-/// The maximum number of cached lease TTLs.
 const MAX_CACHED_LEASES: usize = 100_000;
 /// The TTL to record for a lease that expired before the lookup, so that its keys expire soon after a restore.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
@@ -38,7 +36,7 @@ pub(super) struct LogWriter {
     history: HistoryId,
     clock: Arc<dyn Clock>,
     file: LogFileBuilder,
-    /// The time at which the current file was started.
+    /// When the current log file was started.
     started: Instant,
     /// Every write that was acknowledged before this time has been received.
     until: Timestamp,
@@ -49,7 +47,6 @@ pub(super) struct LogWriter {
     /// The fingerprint of the last revision, used instead of `writes` if that revision is in an encrypted file.
     fingerprint: Option<RevisionFingerprint>,
     recipients: Option<Recipients>,
-    /// The total number of bytes uploaded.
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
@@ -85,12 +82,10 @@ impl LogWriter {
         })
     }
 
-    /// Returns the last revision that was received.
     pub(super) fn last_revision(&self) -> i64 {
         self.file.last_revision()
     }
 
-    /// Returns the time before which every acknowledged write is in the store.
     pub(super) fn stored_until(&self) -> Timestamp {
         self.stored
     }
@@ -119,7 +114,7 @@ impl LogWriter {
         }
     }
 
-    /// Checks that a cluster with this `history` and current `revision` can be the one that wrote the log.
+    /// Checks that the cluster is the one that wrote the log, given its `HistoryId` and its current `revision`.
     pub(super) fn check_same_cluster(
         &self,
         history: HistoryId,
@@ -138,7 +133,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Checks that etcd `version` can read the full backup that the log builds on. After a downgrade it may not.
+    /// Checks that etcd `version` can read the full backup that the log builds on. A downgrade can prevent that.
     pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
         let (Some(base), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
             return Ok(());
@@ -214,7 +209,6 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Uploads the current file and starts the next one.
     pub(super) async fn upload_file(&mut self) -> Result<(), ArchiverError> {
         let now = self.clock.now();
         let next = LogFileBuilder::starting_after(self.last_revision(), now)?;

@@ -36,13 +36,11 @@ use log_writer::LogWriter;
 
 /// The archiver exits after failing for this long, so that its termination message reports the cause.
 const MAX_FAILURE_DURATION: Duration = Duration::from_secs(60);
-/// The delay before reconnecting to etcd.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// The interval at which an idle cluster gets an empty log file, which records that nothing was written.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the first upload of a log file waits for expired files to be deleted, which frees space in the store.
 const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The interval at which expired log files are deleted.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 /// The maximum number of revisions that a watch may start behind the cluster. A member blocks writes while it loads a
 /// watcher's whole backlog into memory: 45,000 revisions of 1 KB took 400 MB.
@@ -118,21 +116,19 @@ struct LogArchiver<'a> {
     recipients: Option<Recipients>,
     /// The log writer. `None` until the first member responds.
     writer: Option<LogWriter>,
-    /// Whether etcd cannot send the revisions that follow the end of the log.
+    /// Whether the log cannot be continued, because etcd cannot send the revisions that follow its end.
     is_log_stuck: bool,
     /// The revision of the full backup that the writer started from. `None` if it continued an existing log.
     starting_backup: Option<i64>,
-    /// Set while the current log cannot be restored, because the store has no full backup that the log continues.
+    /// Set while the current log cannot be restored, because the store has no full backup to replay it onto.
     detached: Option<DetachedLog>,
     /// Whether a watch response was too large to be sent whole.
     needs_fragments: bool,
-    /// Connections that have failed since the last complete interval.
+    /// The number of failed connections since the last upload interval that completed.
     failures: u32,
     /// The last time a linearizable read confirmed that no write was missed.
     confirmed: Instant,
-    /// The last time expired log files were pruned.
     pruned: Option<Instant>,
-    /// The state behind `/readyz` and `/metrics`.
     health: ArchiverHealth,
 }
 
@@ -211,7 +207,6 @@ impl LogArchiver<'_> {
         Ok(self.context.dial(member, *port, self.tls.as_ref()).await?)
     }
 
-    /// Creates a log writer that resumes from the last revision in the store.
     async fn resume_from_store(
         &mut self,
         member: &MemberClient,
@@ -239,7 +234,8 @@ impl LogArchiver<'_> {
         Ok(writer)
     }
 
-    /// Starts a new log at the cluster's current revision. The next run continues it while a full backup is taken.
+    /// Starts a new log at the cluster's current revision, leaving a gap. The archiver's next run appends to this log
+    /// while the operator takes the full backup that makes it restorable.
     async fn start_detached_log(
         &self,
         member: &MemberClient,

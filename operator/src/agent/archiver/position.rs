@@ -1,5 +1,5 @@
-//! Finds the revision from which the log archiver resumes. It depends only on the store, so each run continues where
-//! the previous one ended.
+//! Finds the revision from which the log archiver resumes. That revision is read from the store, so each run continues
+//! where the previous one ended.
 
 use std::sync::Arc;
 
@@ -36,18 +36,18 @@ pub(super) struct ResumePosition {
 pub(super) enum PositionOrigin {
     /// A full backup.
     Backup,
-    /// A log that continues a full backup.
+    /// A change log that can be replayed onto a full backup in the store.
     Log,
     /// A log that cannot be restored until the store has a full backup of revision `from` or later.
     Detached {
         from: i64,
-        /// Whether the log ends with a file without writes. The agent stores one when it exits to request that backup.
+        /// Whether the agent has already requested that full backup. It marks the request with an empty log file.
         is_requested: bool,
     },
 }
 
 impl ResumePosition {
-    /// A position whose writes are not known.
+    /// Creates a position at revision `last`, without a record of that revision's writes.
     pub(super) fn new(last: i64, until: Timestamp, origin: PositionOrigin) -> Self {
         Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
     }
@@ -55,8 +55,8 @@ impl ResumePosition {
 
 /// Returns the position to resume from, or `None` if the store has neither a full backup nor a log of `history`.
 ///
-/// Resumes at the end of the log even if a full backup is newer, provided that `can_continue` accepts the log's last
-/// revision. The log then has no gap, so no restore target depends on keeping that newer backup.
+/// Prefers the end of the log to a newer full backup, if `can_continue` accepts the log's last revision. This avoids a
+/// gap in the log, so the newer backup can be pruned without losing restore targets.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -99,7 +99,7 @@ pub(super) async fn find_resume_position(
     }
 }
 
-/// Returns the last revision that is missing from `spans` before a later span, or 0 if the log has no gap.
+/// Returns the last revision of the last gap between the log files in `spans`, or 0 if there is no gap.
 fn last_missing_revision(mut spans: Vec<LogSpan>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);
@@ -112,7 +112,7 @@ fn last_missing_revision(mut spans: Vec<LogSpan>) -> i64 {
     start
 }
 
-/// The revision of the newest full backup of a history. Does not list the log, which may have many files.
+/// Returns the revision of the newest full backup of `history`. Avoids listing the log, which may have many files.
 pub(super) async fn newest_backup_revision(
     store: &Arc<dyn ObjectStore>,
     folder: &Path,

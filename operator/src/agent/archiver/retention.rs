@@ -22,8 +22,8 @@ use crate::agent::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the log files older than the full backup needed to restore to the start of the recovery window. Also deletes
-/// the logs of cluster histories that ended before the window. `current` is the history being archived.
+/// Deletes the log files that precede the oldest full backup that the point-in-time recovery window needs. Also deletes
+/// the log of any `HistoryId` other than `current` if that log ended before the window.
 pub(super) async fn prune_log(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -91,10 +91,9 @@ async fn expired_log_files(
     Ok(files.into_iter().filter(is_expired).collect())
 }
 
-/// The full backups and the end of the log of one cluster history.
+/// The full backups of one `HistoryId`, and the time at which its change log ends.
 #[derive(Default)]
 struct BackupCoverage {
-    /// Time and revision of each full backup.
     backups: Vec<(Timestamp, i64)>,
     /// The time up to which the log has every write.
     until: Timestamp,

@@ -10,13 +10,12 @@ use etcd_client::{Client, WatchOptions, WatchStream, proto::PbWatchResponse};
 use super::ConnectionError;
 use crate::database::{KeyValue, WriteEvent};
 
-/// The largest unfragmented response that the agent holds in memory: a delete of about a million keys.
+/// The size limit for an unfragmented watch response. It is enough for a delete of about a million keys.
 const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
 
 /// The largest watch response fragment accepted. A fragment slightly exceeds etcd's request limit (default 1.5 MiB).
 const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
-/// All writes of one revision, in order.
 pub(super) type RevisionWrites = Vec<WriteEvent>;
 
 pub(super) struct RevisionWatch {

@@ -9,7 +9,6 @@ pub(in super::super) type LogFileEntry = (LogSpan, Path);
 /// A sequence of log files without missing revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) struct LogChain {
-    /// The files in replay order.
     pub(in super::super) files: Vec<LogFileEntry>,
     /// The last revision that the files reach.
     pub(in super::super) last: i64,

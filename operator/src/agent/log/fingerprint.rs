@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::LOG_FILE_SUFFIX;
 use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::WriteEvent};
 
-/// A hash of the metadata and the key and value lengths of the puts in one revision.
+/// A hash that identifies the puts of one revision. It covers their metadata and the lengths of their keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct RevisionFingerprint(u32);
 

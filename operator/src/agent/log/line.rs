@@ -20,7 +20,7 @@ pub(in super::super) enum LogEntry {
     Write(WriteEvent),
     /// The granted TTL, in seconds, of a lease that later lines use.
     Lease { id: i64, granted: i64 },
-    /// All writes before this line had happened by this time.
+    /// A timestamp: every write that precedes this line in the log had happened by then.
     Time(Timestamp),
 }
 
@@ -61,7 +61,6 @@ struct JsonLease {
     granted: i64,
 }
 
-/// etcd's event type number for a deletion.
 const DELETE_EVENT_TYPE: i64 = 1;
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
@@ -109,7 +108,6 @@ impl LogEntry {
     }
 }
 
-/// Bytes that serialize as a base64 string, as in etcd's JSON.
 #[derive(Default)]
 struct Base64(Bytes);
 

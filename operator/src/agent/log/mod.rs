@@ -29,9 +29,7 @@ pub(super) use read::{LogReadError, read_entries};
 pub(super) use replay::replay_log;
 pub(super) use write::LogFileBuilder;
 
-/// The directory for a cluster's change logs, next to its full backups.
 pub(super) const LOG_DIR: &str = "log";
-/// The file name suffix of an unencrypted log file.
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 /// The timestamp format in log file names, the same as for full backups.
 const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
@@ -86,7 +84,7 @@ impl LogSpan {
         cluster.clone().join(LOG_DIR).join(history.to_string()).join(name)
     }
 
-    /// Parses the history and span from a log file's path. Returns `None` for any other file.
+    /// Parses the `HistoryId` and `LogSpan` from a log file's path. Returns `None` for any other file.
     pub(super) fn parse_path(file: &Path) -> Option<(HistoryId, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;

@@ -46,7 +46,6 @@ enum ReplayInput {
     Line(Result<LogEntry, super::LogReadError>),
 }
 
-/// The current file and the last revision that was replayed.
 struct ReplayCursor {
     file: Path,
     last: i64,

@@ -15,7 +15,6 @@ const MAX_LOG_FILE_BYTES: usize = 16 << 20;
 /// The interval between timestamps while revisions keep arriving.
 const TIMESTAMP_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 
-/// A change log file that is being built in memory.
 pub(in super::super) struct LogFileBuilder {
     packed: Encoder<'static, Vec<u8>>,
     line: Vec<u8>,
@@ -23,7 +22,7 @@ pub(in super::super) struct LogFileBuilder {
     last: i64,
     /// The last timestamp in the file.
     dated: Timestamp,
-    /// The time at which the last revision arrived. `None` once a timestamp follows that revision in the file.
+    /// When the last revision arrived. Reset to `None` once a timestamp line has been written after that revision.
     received: Option<Timestamp>,
 }
 
@@ -46,12 +45,10 @@ impl LogFileBuilder {
         self.last < self.first
     }
 
-    /// Whether the file has reached `MAX_LOG_FILE_BYTES` and must be uploaded.
     pub(in super::super) fn is_full(&self) -> bool {
         self.packed.get_ref().len() >= MAX_LOG_FILE_BYTES
     }
 
-    /// Records the granted TTL of a lease that a following write uses.
     pub(in super::super) fn append_lease(&mut self, id: i64, granted: i64) -> io::Result<()> {
         self.append_entry(&LogEntry::Lease { id, granted })
     }

@@ -54,7 +54,6 @@ pub enum DecryptionKeyError {
     OtherKey,
 }
 
-/// The `age` secret keys to try when decrypting a file.
 #[derive(Default)]
 pub(in super::super) struct Identities {
     keys: Vec<Box<dyn age::Identity + Send + Sync>>,
@@ -129,7 +128,6 @@ impl Identities {
         self.keys.iter().map(|it| it.as_ref() as &dyn age::Identity)
     }
 
-    /// Returns the most likely reason why none of the keys matched.
     pub(super) fn no_match_reason(&self) -> DecryptionKeyError {
         match &self.misspelt {
             Some(misspelt) => misspelt.clone(),

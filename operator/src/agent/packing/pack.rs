@@ -1,6 +1,6 @@
 //! Streaming compression and encryption of a file.
 //!
-//! Invariants: one invalid recipient is an error. The file is never stored unencrypted or for only some recipients.
+//! Invariants: if any `age` recipient is invalid, packing fails. It never skips that recipient or the encryption.
 
 use std::{
     io::{self, Write},
@@ -65,7 +65,7 @@ impl Packer {
         })
     }
 
-    /// Packs the next chunk, and returns the output that is ready so far.
+    /// Compresses and encrypts the next chunk, as configured, and returns the output that is ready so far.
     pub(in super::super) fn pack_chunk(&mut self, chunk: &[u8]) -> io::Result<Vec<u8>> {
         match &mut self.compressor {
             Some(compressor) => {

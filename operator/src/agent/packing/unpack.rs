@@ -18,7 +18,6 @@ use crate::agent::retry;
 
 /// The number of bytes unpacked at a time, equal to the chunk size of `age`.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
-/// The magic bytes at the start of `age` and zstd files.
 const AGE_MAGIC: &[u8] = b"age-encryption.org/";
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
@@ -37,7 +36,7 @@ pub enum UnpackError {
 }
 
 impl From<io::Error> for UnpackError {
-    /// Recovers an `UnpackError` that `age` passed through as an I/O error, and classifies other errors by their kind.
+    /// Converts an I/O error from `age`. Unwraps it if it holds an `UnpackError`, and otherwise classifies it by kind.
     fn from(error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => Self::Cut,
@@ -62,7 +61,6 @@ pub(in super::super) async fn unpack_stream(
     if is_compressed { decompress_stream(file) } else { Ok(file) }
 }
 
-/// Decrypts `file` if it is encrypted, and otherwise returns it unchanged.
 pub(in super::super) async fn decrypt_stream(
     file: ChunkStream,
     keys: &Identities,

@@ -129,7 +129,6 @@ struct ProxyConnectError {
     source: BoxError,
 }
 
-/// Connects to a request's destination, either directly or through the matching proxy.
 #[derive(Clone)]
 pub(super) struct ProxyConnector {
     pub(super) proxies: ProxyRules,
@@ -191,7 +190,6 @@ impl Service<Uri> for ProxyConnector {
     }
 }
 
-/// A direct or proxied connection to the store.
 pub(super) struct StoreConnection {
     stream: MaybeTlsStream,
     /// Whether the peer is a forwarding HTTP proxy, so requests must use absolute URLs.

@@ -13,14 +13,12 @@ use object_store::{
     BackoffConfig, GetOptions, GetRange, ObjectStore, Result, RetryConfig, path::Path,
 };
 
-/// The maximum time for which a request is retried. Retries reuse its signature and token, and a Google token may have
-/// only five minutes left.
+/// The maximum time for which a request is retried. It is under five minutes, because retries reuse the request's
+/// signature and token, and a Google token may expire that soon.
 pub(super) const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 
-/// The maximum delay between two attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Returns an exponential backoff policy that retries for up to `timeout`.
 pub(super) fn retry_config(timeout: Duration) -> RetryConfig {
     RetryConfig {
         backoff: BackoffConfig {

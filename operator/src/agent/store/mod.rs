@@ -1,8 +1,8 @@
 //! Opens a backup store (S3, GCS, Azure or a volume), and adds configuration hints to its errors.
 //!
 //! Invariants: credentials come only from the user's Secret or ServiceAccount. The node's identity is never used,
-//! because it may have permissions that the user lacks. A store whose listing fails, other than with access denied, is
-//! rejected, because its backups could not be found again.
+//! because it may have permissions that the user lacks. A store that cannot be listed is rejected, because its backups
+//! could not be found again; a listing that is only denied access is tolerated.
 
 mod identity;
 
@@ -136,7 +136,6 @@ const CONFIGURATION_HINTS: [(&str, &str); 5] = [
     ("incorrectly configured region", "set region"),
 ];
 
-/// Prefixes a store's error message with the fix from `CONFIGURATION_HINTS`, if one matches.
 pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
     match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
@@ -166,7 +165,6 @@ fn is_plain_http(address: &str) -> bool {
     address.starts_with("http://")
 }
 
-/// Whether `address` is an AWS endpoint rather than another S3-compatible store.
 fn is_aws_endpoint(address: &str) -> bool {
     const AWS_DOMAINS: [&str; 4] =
         [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws"];
@@ -175,14 +173,13 @@ fn is_aws_endpoint(address: &str) -> bool {
     AWS_DOMAINS.iter().any(|domain| host.ends_with(domain))
 }
 
-/// Trims an optional field, and treats an empty value as unset.
 fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
     text.map(str::trim).filter(|it| !it.is_empty())
 }
 
 type OpenResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
-/// Checks that the cloud provider issues credentials. If this failed later, the store would seem to deny access.
+/// Checks up front that the cloud provider issues credentials. A later failure would look like a denial by the store.
 async fn check_credentials<C>(
     credentials: &Arc<dyn CredentialProvider<Credential = C>>,
 ) -> Result<(), StoreError> {
@@ -244,7 +241,6 @@ fn with_access_keys(
     })
 }
 
-/// Configures server-side encryption from `serverSideEncryption` and `kmsKeyId`.
 fn with_server_side_encryption(
     builder: AmazonS3Builder,
     store: &S3Store,

@@ -1,8 +1,8 @@
 //! TLS verification for connections to a backup store. Trusts Mozilla's root CAs, the system's, and `ca.crt` in the
 //! store's Secret.
 //!
-//! Invariants: an unparsable `ca.crt` is an error. A certificate in it is also accepted as the server's own, because
-//! many stores use a self-signed one.
+//! Invariants: an unparsable `ca.crt` is an error. The server may also present a certificate from `ca.crt` directly,
+//! because many stores use a self-signed certificate.
 
 use std::{error::Error, io, sync::Arc};
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::{comma_separated_items, flag_value};
 use crate::api::{EtcdClusterSpec, TlsMode};
 
-/// With client TLS, etcd exits unless `cipher-suites` has this suite or its RSA variant (Go's `http2.ConfigureServer`).
+/// The cipher suite that HTTP/2 requires. With client TLS, etcd exits unless `cipher-suites` has it or its RSA variant
+/// (Go's `http2.ConfigureServer`).
 pub(super) const HTTP2_ECDSA_SUITE: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
 const HTTP2_RSA_SUITE: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
 
@@ -17,7 +18,8 @@ const ECDSA_SUITES: [&str; 4] = [
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// The remaining cipher suites that etcd accepts (`GetCipherSuite` in its `tlsutil`, which reads Go's `crypto/tls`).
+/// The cipher suites that etcd accepts besides `ECDSA_SUITES` (`GetCipherSuite` in etcd's `tlsutil`, which reads Go's
+/// `crypto/tls`).
 const OTHER_KNOWN_SUITES: [&str; 23] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
@@ -44,7 +46,7 @@ const OTHER_KNOWN_SUITES: [&str; 23] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// Returns the first cipher suite in `list` that etcd does not know. etcd exits on it, with or without TLS.
+/// Returns the first cipher suite in `list` that etcd does not know. Such a suite makes etcd exit, even without TLS.
 pub(super) fn find_unknown_suite(list: &str) -> Option<&str> {
     comma_separated_items(list)
         .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_KNOWN_SUITES.contains(name))
@@ -56,7 +58,6 @@ fn has_any_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bo
 }
 
 impl EtcdClusterSpec {
-    /// Returns an error message if the cipher suites are incompatible with the spec's TLS settings.
     pub(crate) fn cipher_suite_conflict(&self) -> Option<String> {
         let tls = self.tls.as_ref().filter(|tls| tls.mode != TlsMode::Disabled)?;
         let flags = &self.options.flags;

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 #[derive(Clone, Copy, Debug)]
 enum FlagType {
     Text,
-    /// `*`, or URLs with a port.
+    /// A list of CORS origins: `*`, or URLs with a port.
     Origins,
     Tls,
     CipherSuites,
@@ -40,17 +40,15 @@ use FlagType::{
     Switch, Text, Tls, TokenProvider,
 };
 
-/// The types of the flags that etcd declares as Go's `int` and `uint32`.
 const GO_INT: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
 const GO_UINT32: FlagType = NumberUpTo(u32::MAX as u64);
 
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
-/// The error message for the flag and the feature gate of etcd's initial corruption check, which kubeadm enables.
+/// The error message for enabling etcd's initial corruption check, by flag or feature gate, as kubeadm does.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would keep healthy members from starting: remove it; spec.options.compactHashCheck detects corruption by majority";
 
-/// A flag's name in etcd 3.5.
 #[derive(Clone, Copy)]
 enum NameInEtcd35 {
     Same,
@@ -118,7 +116,6 @@ const FLAGS_WITH_SPEC_FIELDS: [(&str, &str); 10] = [
     ("snapshot-count", "snapshotCount"),
 ];
 
-/// The extra flags, rendered for etcd's configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RenderedFlags {
     pub(crate) lines: Vec<(String, String)>,
@@ -138,7 +135,6 @@ fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, NameInEtcd3
     })
 }
 
-/// Returns an error message if the flag is unsupported or its value is invalid.
 pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     if let Some((_, form, _)) = find_flag(name) {
         let expected = expected_format(*form);
@@ -168,7 +164,7 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     ))
 }
 
-/// Returns advice on replacing one item of `feature-gates`, such as `LeaseCheckpoint=true`.
+/// Returns the advice for a rejected `feature-gates` item, such as `LeaseCheckpoint=true`: what to write instead.
 fn feature_gate_advice(item: &str) -> String {
     let gate = item.split_once('=').map_or(item, |(gate, _)| gate).trim();
     let flag = SUPPORTED_FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));

@@ -72,7 +72,6 @@ pub struct BackupStep {
 }
 
 impl BackupStep {
-    /// Returns a step that only writes `status` and requeues after `again`.
     fn status_only(status: EtcdBackupStatus, again: Option<SignedDuration>) -> Self {
         Self { status, start: None, clean_up: false, pruned: Vec::new(), again }
     }
@@ -129,8 +128,8 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     }
 }
 
-/// Whether a pre-upgrade backup has failed and a restore has since replaced the etcd cluster. Such a backup must be
-/// deleted, so that the upgrade gets a backup of the restored cluster.
+/// Whether this is a failed pre-upgrade backup of an etcd cluster that a restore has since replaced. The operator must
+/// delete the EtcdBackup, so that it takes a new one of the restored cluster before upgrading.
 pub(crate) fn is_superseded(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
@@ -145,7 +144,7 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
     }
 }
 
-/// Clears the reason and message if they say why no pod could start. Keeps the error of a failed attempt.
+/// Clears the status's reason and message if they describe a pod that could not start, but not if an attempt failed.
 fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -184,7 +183,6 @@ fn failed_backup_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Ba
     BackupStep::finish(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
-/// Whether the backup is too old for a failed attempt to be retried.
 fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
     let created = seen.backup.creation_timestamp();
     created.is_some_and(|created| now.duration_since(created.0) >= BACKUP_RETRY_TIMEOUT)
@@ -264,7 +262,6 @@ fn handle_pod_failure(
     start_next_attempt(seen, status, now)
 }
 
-/// Returns a step that starts the next attempt, or that reports the missing prerequisite.
 fn start_next_attempt(
     seen: &ObservedBackup<'_>,
     status: EtcdBackupStatus,

@@ -88,7 +88,7 @@ fn select_member<'a>(
     healthy.get(turn).copied()
 }
 
-/// Returns a hash of the backup's UID, used to vary the first source member between backups.
+/// Hashes the backup's UID, so that different backups start with different source members.
 fn uid_hash(backup: &EtcdBackup) -> usize {
     let uid = backup.metadata.uid.as_deref().unwrap_or_default();
     uid.bytes().map(usize::from).sum()

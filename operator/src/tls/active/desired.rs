@@ -21,7 +21,7 @@ pub struct DesiredCertificates<'a> {
     pub peer_names: &'a [String],
     /// Whether every running member was started with the current CA bundles.
     pub members_know: bool,
-    /// Whether every member serves the current certificate. Mounted Secret files can be stale.
+    /// Whether every member already serves the current certificate. A member's mounted Secret files can lag behind.
     pub members_show: bool,
     pub now: Timestamp,
 }

@@ -23,9 +23,9 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate that a member's gRPC gateway presents to that member. Earlier releases did not issue it.
-    /// It has no common name, because etcd would run each proxied request that lacks a forwarding header as the user of
-    /// that name.
+    /// The client certificate that a member's gRPC gateway presents to that member. `None` if an earlier release issued
+    /// the certificates. It has no common name: etcd would use that name as the user of any proxied request without a
+    /// forwarding header.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
@@ -46,7 +46,7 @@ impl ActiveCertificates {
         pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
     }
 
-    /// Whether `next` removes a CA from the bundle that clients or peers trust.
+    /// Whether changing from `self` to `next` removes a CA from the bundle that clients or peers trust.
     #[must_use]
     pub fn loses_ca_in(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));

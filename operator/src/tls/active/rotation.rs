@@ -22,7 +22,6 @@ pub(super) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5
 const OPERATOR_COMMON_NAME: &str = "root";
 const CLIENT_COMMON_NAME: &str = "client";
 
-/// Common name of the client certificate that members present to their peers.
 const PEER_COMMON_NAME: &str = "peer";
 
 impl ActiveCertificates {
@@ -94,8 +93,8 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
-    /// Returns the earliest expiry time among the server certificate and the client and peer certificates that are
-    /// overdue for renewal. A renewal becomes overdue while it waits for the members to restart and trust a new CA.
+    /// Returns the server certificate's expiry time, or that of a client or peer certificate if it is earlier and its
+    /// renewal is overdue. A renewal can be overdue while members have yet to restart and trust a new CA.
     pub(crate) fn first_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
@@ -149,7 +148,6 @@ impl ActiveCertificates {
         })
     }
 
-    /// Whether the last change has had time to reach all members and clients.
     fn has_change_propagated(&self, desired: &DesiredCertificates<'_>) -> bool {
         desired.now.duration_since(self.changed) >= PROPAGATION_DELAY
     }
@@ -164,7 +162,7 @@ impl ActiveCertificates {
         Ok(is_named && self.server.is_up_to_date(signer, desired.now)?)
     }
 
-    /// Whether clients already trust the CA of the next server certificate, or the current certificate has expired.
+    /// Whether the server certificate may be replaced: clients already trust the new CA, or the certificate expired.
     fn can_replace_server_cert(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
         let signers = desired.server_cas();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));

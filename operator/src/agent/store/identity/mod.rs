@@ -135,7 +135,6 @@ struct TokenResponse {
     expires_in: u64,
 }
 
-/// An error while exchanging the ServiceAccount token with Google STS.
 #[derive(Debug, thiserror::Error)]
 enum TokenExchangeError {
     #[error("failed to read the ServiceAccount token from {0}")]
@@ -149,7 +148,6 @@ enum TokenExchangeError {
 }
 
 impl TokenExchangeError {
-    /// Whether another attempt may succeed.
     fn is_transient(&self) -> bool {
         match self {
             Self::NoAnswer(error) => error.kind() != HttpErrorKind::Unknown,
