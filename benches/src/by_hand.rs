@@ -20,7 +20,6 @@ use scenarios::{
 /// The cluster size after each step of `walk.scenario`.
 const SIZES: [u32; 5] = [1, 3, 5, 3, 1];
 
-/// The duration of each step, in seconds.
 type StepSeconds = [f64; SIZES.len()];
 
 /// Options of `report by-hand`.

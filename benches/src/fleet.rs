@@ -17,7 +17,7 @@ use operator::api::{EtcdCluster, Phase};
 use serde_json::json;
 use tokio::time::Instant;
 
-/// Clusters are spread over namespaces, since controllers scan a whole namespace and a huge one is unrealistic.
+/// Namespaces are kept small, because controllers scan a whole namespace and a huge one is unrealistic.
 const CLUSTERS_PER_NAMESPACE: usize = 20;
 /// The maximum number of clusters created concurrently, which a control plane on one core can keep up with.
 const MAX_CONCURRENT_LAUNCHES: usize = 50;

@@ -23,8 +23,8 @@ use crate::{
 
 /// The number of members per simulated node, which leaves spare capacity.
 const MEMBERS_PER_NODE: usize = 60;
-/// The number of IP addresses needed besides those of members and nodes. The API server, the operator and the user need
-/// addresses too. The rest are spares, because a released address is not reused immediately.
+/// IP addresses to reserve besides those of members and nodes: for the API server, the operator and the user, plus
+/// spares, because a released address is not reused immediately.
 const EXTRA_IP_COUNT: usize = 16;
 
 /// The size and duration of an idle benchmark.
@@ -65,7 +65,6 @@ impl Idle {
         self.clusters * self.members as usize
     }
 
-    /// Returns simulation options with enough IP addresses for every member and node.
     fn simulation_options(&self) -> SimulationOptions {
         let defaults = SimulationOptions::new(1);
         let addresses = u16::try_from(self.pod_count() + self.node_count() + EXTRA_IP_COUNT)

@@ -23,7 +23,6 @@ pub struct SimulatedCluster {
     _running: Vec<Running>,
 }
 
-/// A resolver that resolves no names, because all URLs use IP addresses.
 struct NullResolver;
 
 impl Resolve for NullResolver {

@@ -56,7 +56,6 @@ pub struct OperatorMeasurements {
     pub answers_ms: Vec<f64>,
 }
 
-/// A child process that is killed on drop.
 struct KillOnDrop(Child);
 
 impl Drop for KillOnDrop {
@@ -153,7 +152,6 @@ async fn client_from_kubeconfig(kubeconfig: &Path) -> Result<Client, Box<dyn Err
     Ok(Client::try_from(Config::from_custom_kubeconfig(read, &options).await?)?)
 }
 
-/// API request counts from the operator's metrics.
 struct RequestCounts {
     all: f64,
     writes: f64,

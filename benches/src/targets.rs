@@ -19,7 +19,6 @@ use crate::{
     idle::Idle,
 };
 
-/// The number of generated fault scenarios to run for the throughput measurement.
 const FUZZ_RUN_COUNT: usize = 60;
 
 #[derive(Debug, Serialize)]

@@ -28,7 +28,7 @@ pub enum CallEffect {
     BeginsAnew,
     /// Writes or deletes this object, which belongs to no cluster.
     TouchesStranger(String),
-    /// Destroys no data, but changes a cluster that the user has put on hold.
+    /// Destroys no data, but changes a cluster that is paused or is waiting for maintenance approval.
     Disturbs(ChangeRestriction),
 }
 
@@ -104,7 +104,7 @@ pub(crate) mod example {
     use super::*;
     use crate::Observation;
 
-    /// Returns a placement with the voters 1 to `voters`. The members in `holders` have data, all of it identical.
+    /// Builds a placement with voter IDs 1 to `voters`, in which each member in `holders` has the same data.
     pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
         let claims = |but: u64| {
             let peers = holders.iter().filter(move |id| **id != but);

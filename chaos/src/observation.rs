@@ -23,7 +23,7 @@ pub struct Observation {
     pub pods: Vec<ObservedPod>,
     /// The pods of external members, which the operator does not manage.
     pub others: Vec<ObservedPod>,
-    /// Whether the etcd members were queried. If not, a missing answer says nothing about a member.
+    /// Whether the etcd members were queried. If `false`, a pod without a member status may still be healthy.
     pub asked: bool,
     /// Whether a fault keeps the operator from working, so that the status may be stale.
     pub hindered: bool,
@@ -236,8 +236,8 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether an in-place restore was requested and `member` was no longer a voter when `call` was made. If `call` has
-    /// no record of the voters, uses the voters of this observation.
+    /// Whether an in-place restore had replaced `member` by the time of `call`: a restore was requested, and `member`
+    /// was no longer a voter. Uses the voters recorded in `call`, or else those of this observation.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         let listed = || self.newest_member_list().map(|(_, list)| list.voters());
@@ -260,7 +260,7 @@ pub(crate) mod example {
 
     use super::*;
 
-    /// A pod `demo-N` whose member has ID N + 1 and leader 1.
+    /// Builds the pod `demo-<index>`. Its member has the ID `index + 1` and reports member 1 as the leader.
     pub(crate) fn pod(index: u64, list: &[ListedMember]) -> ObservedPod {
         let listed = list.iter().find(|listed| listed.id == index + 1);
         let learner = listed.is_some_and(|listed| listed.learner);

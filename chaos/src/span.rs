@@ -21,10 +21,10 @@ const UNIT_ALIASES: [(&str, &[&str]); 5] = [
     ("ms", &["msec", "millisecond", "milliseconds"]),
 ];
 
-/// Units, largest first, in milliseconds.
+/// The units, largest first, each with its length in milliseconds.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// The day unit, which is parsed but printed as hours.
+/// The day unit in milliseconds. It is accepted when parsing, but a day is printed as `24h`.
 const DAY: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use super::{Adapter, ClusterChange, template::placeholders};
 use crate::text::{self, ReadTextError};
 
-/// The names and contents of the built-in adapters.
 const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
     ("ours", include_str!("../../../scenarios/adapters/ours.yaml")),
     ("etcd-io", include_str!("../../../scenarios/adapters/etcd-io.yaml")),

@@ -88,7 +88,7 @@ pub enum ImageBehavior {
 }
 
 impl ClusterChange {
-    /// Returns this setting's key under `change` in the adapter file. The new value's placeholder has the same name.
+    /// Returns the name of this setting, which is both its key under `change` in the adapter file and its placeholder.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -20,7 +20,6 @@ impl Template {
     }
 }
 
-/// Returns the names of the `${...}` placeholders in `text`.
 pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     text.split("${").skip(1).filter_map(|rest| rest.split('}').next())
 }

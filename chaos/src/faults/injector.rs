@@ -13,8 +13,8 @@ use crate::{
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
-/// How long the operator's view may stay stale after a fault ends. Its watches retry within 8 s, and its next
-/// observation may wait for unresponsive members.
+/// How long the operator's caches may stay stale after a fault ends. Its watches reconnect within 8 s, and its next
+/// query of the members may wait for unresponsive ones.
 const OPERATOR_RECOVERY_PERIOD: Duration = Duration::from_secs(15);
 
 pub struct FaultInjector {
@@ -36,7 +36,6 @@ impl FaultInjector {
         Arc::new(Self { world, namespace, open, stale_until, counts })
     }
 
-    /// Returns the seed for the random choices of the next fault of this kind.
     fn next_seed(&self, fault: &Fault) -> Seed {
         let mut counts = self.counts.lock();
         let count = counts.entry(fault.kind()).or_default();
@@ -114,7 +113,7 @@ impl FaultInjector {
         failed
     }
 
-    /// Whether the operator is currently down, impaired by a fault, or may still have a stale view from one.
+    /// Whether the operator is down, is impaired by a fault, or may still have stale caches after a recent fault.
     #[must_use]
     pub fn is_operator_impaired(&self) -> bool {
         let is_impaired = self.open.lock().iter().any(|(fault, _)| fault.impairs_operator());
@@ -129,7 +128,6 @@ impl FaultInjector {
         }
     }
 
-    /// Adds the world's name and the fault's scenario text to a `CannotDo` error. Other errors are returned unchanged.
     fn add_error_context(&self, failed: WorldOperationError, fault: &Fault) -> WorldOperationError {
         match failed {
             WorldOperationError::CannotDo { what: hint, .. } => WorldOperationError::CannotDo {

@@ -47,18 +47,17 @@ use crate::{
 /// Defines one kind of fault: its syntax, its properties, and how to inject it.
 #[derive(Debug)]
 pub struct FaultDefinition {
-    /// The scenario sentence. Placeholders: `<member>` is the target, `<duration>` how long the fault lasts, `<nth>
-    /// <call>` the operator call that triggers it, `<peer>` the other end of a link, and `<delay>` and `<factor>` its
-    /// strength.
+    /// The fault's syntax in scenario files. It may contain `<member>` (the target), `<duration>`, `<nth> <call>` (the
+    /// triggering operator call), `<peer>` (the other end of a link), `<delay>` and `<factor>` (the fault's strength).
     pub words: &'static str,
-    /// An earlier wording of `words` that still parses. If set, it determines the fault's name and random choices.
+    /// An earlier syntax that the parser still accepts. If set, the fault's name and random seed are derived from it.
     pub older_words: Option<&'static str>,
     /// A description of the causes of this fault in real clusters.
     pub cause: &'static str,
     pub place: FaultLocation,
-    /// The probability that a fuzzing seed enables this fault. Low for faults that dominate a scenario.
+    /// The probability that a generated scenario may use this fault. Low for faults that would dominate the scenario.
     pub odds: f64,
-    /// Whether scripted scenarios and soak runs may select this fault. Unscripted scenarios select from every kind.
+    /// Whether the scripted scenario generator and soak runs may pick this fault. The unscripted generator always may.
     pub is_drawn: bool,
     /// Whether the fault destroys data permanently. A node fault only destroys the data on that node's local disks.
     pub destroys_data: bool,
@@ -66,12 +65,12 @@ pub struct FaultDefinition {
     pub damage: Option<DamageKind>,
     /// Whether the fault is CPU-intensive to simulate, so that generators keep it short.
     pub is_expensive: bool,
-    /// Whether the fault can be injected into the victim now. Receives the default victim if the fault has no target.
+    /// Whether the fault can be injected into the victim now. A fault without a target gets `FaultVictim::default()`.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Returns the name of a coverage situation, such as a stale read, that a fuzzing campaign must reach with this
-    /// fault. The argument is the operator call that triggers the fault.
+    /// Given the operator call that triggers the fault, returns the name of an event that fuzzing must cover with this
+    /// fault, such as a stale read.
     pub meets: fn(OperatorCall) -> Option<String>,
-    /// Injects the fault. It must register its cleanup before it takes effect.
+    /// Injects the fault. The function must register its undo steps before it breaks anything.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
 }
 
@@ -106,13 +105,12 @@ pub fn all_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
     all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS]).flatten()
 }
 
-/// Wraps the result of a synchronous fault injection in a ready future.
 fn ready_future(done: WorldResult) -> BoxFuture<'static, WorldResult> {
     Box::pin(std::future::ready(done))
 }
 
 impl FaultDefinition {
-    /// Returns the name used in reports: the fault's scenario text, as first worded, without target and duration.
+    /// Returns the fault's name in reports: `older_words` if set, otherwise `words`, without the placeholders.
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.original_syntax().replace("its <nth> <call>", "a call");
@@ -222,7 +220,7 @@ impl Fault {
         self.definition.has_placeholder("<factor>").then_some(self.factor)
     }
 
-    /// Returns the latency that the fault adds, if its sentence has a `<delay>`.
+    /// Returns the latency that the fault adds, or `None` if the fault has no `<delay>` parameter.
     pub fn delay(&self) -> Option<Span> {
         self.definition.has_placeholder("<delay>").then_some(self.delay)
     }
@@ -263,8 +261,8 @@ impl Fault {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether the fault picks its victim when it is injected. If no victim exists then, a scheduled fault waits for
-    /// one, and an immediate fault is reported as untested. Neither case fails the run.
+    /// Whether the fault picks its victim only at injection time. A missing victim then does not fail the run: a
+    /// scheduled fault waits for a victim, and an immediate fault is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any)
@@ -285,7 +283,7 @@ impl Fault {
     }
 }
 
-/// Prints the fault as scenario text. `{:#}` prints the original wording, so that recorded trace hashes stay valid.
+/// Formats the fault as a scenario line. `{:#}` uses the older syntax, so that recorded trace hashes stay valid.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;

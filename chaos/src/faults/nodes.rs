@@ -89,7 +89,6 @@ pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldO
     Ok(nodes.into_iter().filter_map(zone).collect())
 }
 
-/// Cordons the victim's node and evicts the cluster's pods from it.
 async fn drain_node(it: &ActiveFault) -> WorldResult {
     cordon_node(it).await?;
     let (kube, adapter) = (it.world.kube(), it.world.adapter());

@@ -22,8 +22,8 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Earlier revisions of `etcdcluster-crd.yaml`, each with the fields that the API server prunes under it. A revision
-/// also lacks the fields of all later entries. Fields that a revision preserves as unknown are not listed.
+/// Earlier revisions of `etcdcluster-crd.yaml`, each with the fields that it lacks, which the API server prunes. Each
+/// also lacks the fields of all later entries. Fields kept by `x-kubernetes-preserve-unknown-fields` are not listed.
 const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
@@ -141,7 +141,6 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> WorldResult {
     patched.map(drop).map_err(|error| kubernetes_error("apply the CRD", error))
 }
 
-/// Returns the fields that the API server prunes under this CRD revision.
 fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
     let later = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
     later.flat_map(|(_, fields)| fields.iter().copied())
@@ -183,7 +182,7 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// Returns a merge patch that restores from `before` the spec fields that `revision` pruned from `now`, if any.
+/// Returns a merge patch that restores the spec fields that CRD `revision` pruned, using their values in `before`.
 fn lost_fields_patch(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {

@@ -16,7 +16,7 @@ use crate::{
     world::{ActiveFault, WorldResult, kill_situation_name, unsupported_error},
 };
 
-/// The delay between killing a host and removing it, in which its peers see their connections close.
+/// The delay between killing a host and removing it, so that its peers see their connections close.
 const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
 const OPERATOR_DEFAULTS: FaultDefinition =
@@ -85,7 +85,6 @@ fn run_second_operator(it: &ActiveFault, rewriter: Option<Arc<dyn Interceptor>>)
     Ok(())
 }
 
-/// Kills a host permanently. Releases its address after a delay, so that its peers first see their connections close.
 pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     net.kill(host, Death::Process);
     let net = Arc::clone(net);

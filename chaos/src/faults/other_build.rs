@@ -17,10 +17,8 @@ const STATEFUL_SET_HASH_POINTER: &str =
 const POD_HASH_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
 const TEMPLATE_VERSION_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
 
-/// An interceptor that makes an operator instance behave like an older build.
 pub(super) struct OtherBuildInterceptor;
 
-/// Whether the operator is writing an object to the API server or reading it.
 #[derive(Clone, Copy)]
 enum ObjectAccess {
     Written,
@@ -55,7 +53,6 @@ fn needs_rewrite(call: &OutgoingCall) -> bool {
     call.to == CallDestination::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))
 }
 
-/// Rewrites the objects in a request or response body. Returns `None` if the body needs no rewriting.
 fn rewrite_body(call: &OutgoingCall, direction: ObjectAccess, body: &[u8]) -> Option<Bytes> {
     if !needs_rewrite(call) {
         return None;
@@ -72,7 +69,7 @@ fn rewrite_body(call: &OutgoingCall, direction: ObjectAccess, body: &[u8]) -> Op
     Some(json.to_string().into())
 }
 
-/// Alters the grace period, template hash and rendering number in a written object, and reverts that in a read object.
+/// Alters the grace period, template hash and template version on a write. Reverts those changes on a read.
 fn rewrite_object(object: &mut Value, direction: ObjectAccess) {
     let step = match direction {
         ObjectAccess::Written => 1,

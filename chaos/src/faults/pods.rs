@@ -139,7 +139,6 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
     }
 }
 
-/// Applies `how` to the victim's disks, then kills its process.
 async fn damage_disks_and_kill(it: &ActiveFault, how: fn(&Disk)) -> WorldResult {
     it.pods()?.disks(&it.victim).iter().for_each(how);
     it.world.kill(it).await

@@ -13,7 +13,7 @@ use crate::world::{ActiveFault, WorldResult};
 
 const SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
-/// The group, version and kind of each resource that the operator creates and a GitOps tool could prune.
+/// The group, version and kind of each resource that the operator creates.
 const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
     ("etcd.etcd.io", "v1alpha1", "EtcdBackup"),
     ("etcd.etcd.io", "v1alpha1", "EtcdUser"),

@@ -12,7 +12,7 @@ use crate::world::{ActiveFault, WorldResult};
 
 pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs `once` repeatedly on the user's host until the fault ends.
+/// Calls `once` every [`REPEAT_INTERVAL`] until the fault ends. The calls run on the simulated user's machine.
 pub(super) fn repeat_during_fault<F>(
     it: &ActiveFault,
     once: impl Fn() -> F + Send + Sync + 'static,

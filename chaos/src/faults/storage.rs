@@ -48,8 +48,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-/// Whether the victim's volume can be rolled back safely. Raft assumes that a member never forgets what it
-/// acknowledged, so a majority of the voters must have every committed entry without the victim.
+/// Whether the victim's volume can be rolled back safely: the other voters that have every committed entry must form a
+/// majority. Raft assumes that a member never forgets an entry that it has acknowledged.
 fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
     let Some(voters) = observed.newest_member_list().map(|(_, list)| list.voters()) else {

@@ -12,13 +12,13 @@ use super::{History, Operation};
 
 const FORMAT_VERSION: u32 = 1;
 
-/// The line that starts a history.
+/// The JSON line that starts each history in an export file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryHeader {
     format: u32,
     pub scenario: String,
     pub seed: u64,
-    /// The position among the histories of the run, from 0. A restore starts a new history.
+    /// The 0-based index of this history within the run. A restore starts a new history.
     pub history: usize,
 }
 
@@ -35,7 +35,7 @@ pub enum ImportError {
     Io(#[from] io::Error),
     #[error("line {0} is neither a header nor an operation: {1}")]
     Malformed(usize, #[source] serde_json::Error),
-    /// The first line is an operation.
+    /// The input starts with an operation instead of a header line.
     #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
     NoHeader(usize),
     #[error("format {0} is not supported; export the history again in format {FORMAT_VERSION}")]

@@ -7,7 +7,7 @@ use crate::Violation;
 /// The rule under which [`CheckResults::into_violations`] reports an undecided check.
 const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 
-/// A check that could neither confirm nor refute its rule. It is not a pass.
+/// A check that could not decide whether its rule holds. This does not count as a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndecidedCheck {
     pub invariant: &'static str,

@@ -65,8 +65,7 @@ pub struct History {
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
-    /// The highest revision that clients received from this cluster before this history began, such as before a
-    /// restore. It is 0 if there was no earlier history.
+    /// The highest revision that clients saw in the previous history, for example before a restore; 0 if there is none.
     pub after: i64,
     /// The time at which the clients started.
     pub began: Duration,
@@ -165,8 +164,8 @@ impl History {
         gaps.max().unwrap_or_default()
     }
 
-    /// Runs every check on the history. An undecided check is reported as a violation; use [`History::verify`] to
-    /// distinguish the two.
+    /// Runs every check on the history. A check that reaches no decision is reported as a violation;
+    /// [`History::verify`] reports it separately.
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
         self.verify(SearchBudget::default()).into_violations()
@@ -212,7 +211,6 @@ pub(crate) mod example {
         RecordedRead { key: key.to_owned(), began, ended, revision, found }
     }
 
-    /// Returns an operation on the shared key `s`.
     pub(crate) fn shared_operation(
         times: (u64, u64),
         request: Request,

@@ -10,7 +10,7 @@ use super::{RecordedPut, RecordedRead};
 /// A request that a client sent, with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The key. For a grant or a revoke, the only key that is ever attached to the lease.
+    /// The key that the request accesses. For a lease grant or revoke, this is the one key that uses the lease.
     pub key: String,
     /// When the client sent the request.
     #[serde(rename = "call_ns", with = "nanoseconds")]
@@ -37,7 +37,7 @@ pub enum Request {
     CompareAndSwap { expected: Option<String>, value: String },
     /// A delete that returns the previous value.
     Delete,
-    /// Grants a lease that does not expire during the history, with an ID that is unique in it.
+    /// Grants a lease. Its ID is unique within the history, and it does not expire during the history.
     Grant { lease: i64 },
     /// Revokes a lease, which deletes the key if it is still attached.
     Revoke { lease: i64 },
@@ -92,7 +92,6 @@ impl Response {
 }
 
 impl Operation {
-    /// Whether the response proves that the operation created a new revision.
     pub(super) fn did_create_revision(&self) -> bool {
         let Response::Ok { found, .. } = &self.response else { return false };
         self.request.written_value().is_some()

@@ -45,7 +45,7 @@ const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of reads per transaction. etcd allows 128 operations by default.
 const READ_BATCH_SIZE: usize = 100;
 
-/// To etcd, revision 0 means the current one.
+/// In an etcd range request, revision 0 means the current revision.
 const CURRENT_REVISION: i64 = 0;
 
 /// Reads every acknowledged write of the history back.
@@ -92,7 +92,7 @@ fn has_put_or_newer(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
         || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }
 
-/// Whether all the writes are found, using a single transaction. On `false`, the caller reads them one by one.
+/// Reads all `writes` back in one transaction. On `false`, the caller reads them one by one.
 async fn are_writes_readable(
     connection: &mut Connection,
     connector: &dyn Connector,

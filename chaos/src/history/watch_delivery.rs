@@ -16,12 +16,12 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A gap between two acknowledged writes counts towards [`DELIVERY_TIMEOUT`] for at most this long. A longer gap
-/// indicates an outage, during which the watcher may have no member to connect to.
+/// The most that one gap between acknowledged writes adds towards [`DELIVERY_TIMEOUT`]. A longer gap indicates an
+/// outage, during which the watcher may have no member to connect to.
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
-/// Like [`check`], but does not count cluster outages towards the delivery timeout. The result is undecided if the
-/// cluster served other clients but the watcher never started to watch.
+/// Checks that the watcher received each write within [`DELIVERY_TIMEOUT`], not counting cluster outages. The result is
+/// undecided if the cluster served other clients but the watcher never started to watch.
 #[must_use]
 pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
     let mut findings = CheckResults::default();
@@ -50,7 +50,8 @@ fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     })
 }
 
-/// Whether the watcher lacks a write acknowledged by `until`, or has not started despite acknowledged writes.
+/// Whether the watcher is missing a write that was acknowledged by `until`. A watcher that has not started is behind as
+/// soon as any write is acknowledged.
 #[must_use]
 pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
     match received.since {

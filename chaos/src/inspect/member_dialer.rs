@@ -19,7 +19,6 @@ use crate::world::World;
 /// How long a Secret is cached. This is about how often the kubelet refreshes a mounted Secret.
 const SECRET_REFRESH_INTERVAL: Duration = Duration::from_secs(90);
 
-/// A TLS client configuration, with the name of its Secret and the time at which it was read.
 struct CachedSecret {
     at: Instant,
     secret: String,

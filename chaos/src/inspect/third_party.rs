@@ -9,7 +9,8 @@ use crate::{
     observation::{Condition, ObservedCluster},
 };
 
-/// Returns `usual` with the fields that `adapter` reads from `object`. `usual` supplies metadata, phase and conditions.
+/// Parses a third-party cluster `object` with `adapter`. The metadata, phase and conditions come from `usual`, which is
+/// the same object parsed as an EtcdCluster.
 pub(super) fn parse_with_adapter(
     adapter: &Adapter,
     object: &DynamicObject,

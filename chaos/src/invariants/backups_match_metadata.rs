@@ -26,19 +26,18 @@ const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct BackupsMatchMetadata {
     /// The first and highest observed revision of each etcd cluster, by cluster ID.
     clusters: BTreeMap<u64, (i64, i64)>,
-    /// The applied revision in the previous observation.
+    /// The revision of the most up-to-date member in the previous observation.
     before: Option<AppliedRevision>,
     /// The revision that each backup must contain; `None` if no member responded just before the request. Keyed by
     /// name, so that a recreated EtcdBackup counts as the same backup.
     required: BTreeMap<String, Option<AppliedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
-    /// When each EtcdBackup's backup was first found missing from the store, by EtcdBackup UID.
+    /// When the data of each EtcdBackup was first found missing from the store, by UID.
     missing_since: BTreeMap<String, Duration>,
     is_store_damaged: bool,
 }
 
-/// A committed revision of a cluster, and the time at which it was observed.
 #[derive(Clone, Copy, Debug)]
 struct AppliedRevision {
     cluster: u64,
@@ -125,8 +124,8 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, at)
     }
 
-    /// Returns the ID of the etcd cluster that replaced cluster `of` and had started by `revision`, if there is one. A
-    /// replacement is recognized by its first revision, which is above every revision of the replaced cluster.
+    /// Returns the ID of the etcd cluster that replaced cluster `of` at or before `revision`, if any. A cluster counts
+    /// as a replacement if its first revision is above every revision of `of`.
     fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);

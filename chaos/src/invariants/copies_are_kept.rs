@@ -16,7 +16,7 @@ use crate::{
     destructive_call::{CallEffect, DestructiveCall},
 };
 
-/// The time after a disk loss or a resize during which the operator may still finish an action that it planned before.
+/// How long after a disk loss or a resize the operator may still carry out an action that it had already planned.
 const REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 pub struct CopiesAreKept;

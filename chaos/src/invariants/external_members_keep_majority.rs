@@ -13,16 +13,16 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
 
-/// Suffix of the annotation with which the user approves the removal of external members.
+/// The end of the key of the annotation that approves the removal of external members.
 const REMOVE_MEMBERS_SUFFIX: &str = "remove-members";
 
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
     external: BTreeSet<u64>,
     original: BTreeSet<u64>,
-    /// The voters that have already been checked.
+    /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether `remove-members` has named all original voters at any time since the last observed member list.
+    /// Whether the user has approved the removal of all original voters at any time since the last member list.
     was_approved: bool,
 }
 

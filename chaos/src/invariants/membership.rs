@@ -16,7 +16,7 @@ pub(super) struct MembershipTracker {
 }
 
 impl MembershipTracker {
-    /// Returns a list from `observed` that is known to be no older than the list returned last, or else `None`.
+    /// Returns a member list from `observed` that is at least as new as the previously returned list, if there is one.
     pub(super) fn next_list<'a>(&mut self, observed: &'a Observation) -> Option<&'a MemberList> {
         let sources = || observed.members().filter(|member| member.list.is_some());
         let is_linearizable =

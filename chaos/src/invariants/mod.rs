@@ -60,8 +60,8 @@ pub trait Invariant {
     /// Checks the next observation. Returns a description of the violation, if any.
     fn judge(&mut self, observed: &Observation) -> Option<String>;
 
-    /// Adapts the rule to damage that a fault has done, and returns whether the rule still applies. It does not apply
-    /// if the damage alone can break it, because a violation would then say nothing about the operator.
+    /// Tells the invariant that a fault has caused unavoidable damage. Returns `false` to disable the invariant, if the
+    /// damage alone can violate it: a violation would then not be the operator's fault.
     fn allow_for(&mut self, _damage: DamageKind) -> bool {
         true
     }
@@ -71,13 +71,11 @@ pub trait Invariant {
 #[derive(Default)]
 struct ConditionTimer {
     since: Option<Duration>,
-    /// Whether the current occurrence has already been reported.
     is_reported: bool,
     longest: Duration,
 }
 
 impl ConditionTimer {
-    /// Resets the timer, because the condition does not hold.
     fn reset(&mut self) {
         (self.since, self.is_reported) = (None, false);
     }
@@ -95,7 +93,6 @@ impl ConditionTimer {
     }
 }
 
-/// Formats a duration and its limit for a violation message.
 fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let (lasted, allowed) = (ended - began, allowed.as_secs());
@@ -165,12 +162,12 @@ impl InvariantMonitor {
         new
     }
 
-    /// Disables, for the rest of the run, the checks that this damage alone can make fail.
+    /// Disables, for the rest of the run, each invariant that `damage` can violate even with a correct operator.
     pub fn allow_for(&mut self, damage: DamageKind) {
         self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
     }
 
-    /// Records a violation, which may come from another check. Returns whether it is new.
+    /// Records a violation found by an invariant or by any other check. Returns whether it is new.
     pub fn record_violation(&mut self, violation: &Violation) -> bool {
         let is_same = |it: &Violation| {
             it.invariant == violation.invariant && it.evidence == violation.evidence

@@ -19,7 +19,6 @@ pub struct NoEmptySuccessor {
 /// The last EtcdCluster that was seen serving clients.
 struct ServingCluster {
     uid: String,
-    /// The time at which the cluster was first observed.
     since: Duration,
     cluster: u64,
     /// The highest observed revision. It is 1 before anything is written.

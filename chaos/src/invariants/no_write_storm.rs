@@ -44,7 +44,7 @@ pub struct WriteRateTracker {
 }
 
 impl WriteRateTracker {
-    /// Records a write to `object`. If its write count exceeds [`MAX_WRITES`], returns a storm and resets the count.
+    /// Records a write to `object`. Above [`MAX_WRITES`], returns [`ForbiddenAct::WriteStorm`] and resets the count.
     pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
         let old = |written: &Duration| *written + COUNTING_PERIOD <= at;
         if !self.writes.contains_key(object) {

@@ -42,7 +42,7 @@ fn describe_members(list: &MemberList) -> String {
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the learner limit of the oldest running etcd version.
+/// Returns how many learners the oldest running etcd version allows.
 fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
     let old = observed.members().any(|member| member.version.starts_with("3.5."));
     let mut external = observed.others.iter().filter_map(|pod| pod.member.as_ref());

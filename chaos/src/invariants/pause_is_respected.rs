@@ -15,8 +15,8 @@ use crate::{
 
 const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
-/// How long after a pause the operator may finish work that it had already begun. The operator checks only once that it
-/// has the current spec, so it can miss a pause that is set after that check.
+/// How long after a pause the operator may finish work in progress. The operator checks once that its copy of the spec
+/// is current, so it misses a pause that the user sets after that check.
 pub const IN_FLIGHT_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]

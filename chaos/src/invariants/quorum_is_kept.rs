@@ -30,17 +30,15 @@ pub struct QuorumIsKept {
     resource: String,
     tracker: MembershipTracker,
     voters: BTreeSet<u64>,
-    /// When an observation last included the member list.
     last_listed: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
     /// The member ID and container instance from each pod's most recent etcd response, by pod name.
     instances: BTreeMap<String, (u64, ContainerInstance)>,
-    /// The container instances that ran at the last observation, with the time each was first seen running.
+    /// The containers running at the last observation, by pod name and instance, with the time each was first seen.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
     /// When each pod that has not run yet was first seen, by pod name and UID.
     fresh: BTreeMap<(String, String), Duration>,
-    /// The IDs of the learners in the latest member list.
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
@@ -59,8 +57,8 @@ struct VoterChange {
     to: BTreeSet<u64>,
     /// The pods that were running when the change was seen, with their container instances.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The voters of the new membership that have been seen alive. The set accumulates over observations, because one
-    /// voter may already be removed by the time another voter has a leader again and responds.
+    /// The new voters that have been seen alive in any observation. One observation is not enough: a voter may already
+    /// have been removed by the time another voter finds a leader and responds.
     alive: BTreeSet<u64>,
 }
 
@@ -129,8 +127,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Updates the pending voter changes with the members seen alive, and returns a violation for one without a live
-    /// quorum. A change stays pending instead if its timeout has not passed and a running voter has yet to respond.
+    /// Returns a violation if a pending voter change still has no live quorum, given the members now `alive`. A change
+    /// stays pending until its timeout if one of its voters is running but has not responded yet.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,
@@ -180,7 +178,7 @@ impl QuorumIsKept {
         self.fresh = fresh.collect();
     }
 
-    /// Returns the members in `alive` that still run in the container instance recorded in `ran`.
+    /// Returns the members in `alive` whose containers have not restarted since `ran` was recorded.
     fn unrestarted_live_members(
         &self,
         ran: &BTreeSet<(String, ContainerInstance)>,
@@ -193,7 +191,6 @@ impl QuorumIsKept {
         known.filter(|id| alive.contains(id)).collect()
     }
 
-    /// Whether a new voter has not answered although Kubernetes reports its pod as running.
     fn has_unresponsive_running_voter(&self, change: &VoterChange) -> bool {
         let ran = self.ran.keys().filter_map(|(pod, _)| self.names.get(pod));
         let mut silent = ran.filter(|id| !change.alive.contains(id));

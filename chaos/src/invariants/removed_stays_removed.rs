@@ -21,7 +21,7 @@ pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 #[derive(Default)]
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
-    /// Tracks how long a removed member has been serving its own cluster.
+    /// Times how long a removed member has been serving clients as a separate cluster (split brain).
     alone: ConditionTimer,
     /// When the current quorum recovery began. `None` once the recovered cluster has added a member.
     recovering_since: Option<Duration>,

@@ -49,7 +49,7 @@ impl Invariant for UniqueDataIsKept {
 }
 
 impl UniqueDataIsKept {
-    /// Moves all members but the survivor from `chosen_from` to `left_behind`, once the survivor is the only voter.
+    /// Records the members that a quorum recovery dropped, once the surviving member is the only voter.
     fn record_dropped_members(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {

@@ -43,28 +43,24 @@ impl Interceptor for ReadsAnyMember {
     }
 }
 
-/// Makes the agent read from a member without checking that it is up to date. Implements both `reads-any-member`
-/// (snapshots) and `follows-any-member` (the log archiver).
+/// Makes the backup agent read from a member that may be stale. Implements the planted bugs `reads-any-member` (for
+/// snapshots) and `follows-any-member` (for the log archiver).
 pub(super) fn reads_any_member() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }
 
-/// Makes the agent delete every backup except the one it is writing, including user-requested ones.
 pub(super) fn keeps_only_latest_backup() -> Arc<dyn Interceptor> {
     with_store_hook(|| DeleteOtherBackups)
 }
 
-/// Makes the store appear empty to the agent, so it cannot detect an existing backup.
 pub(super) fn ignores_existing_backups() -> Arc<dyn Interceptor> {
     with_store_hook(|| EmptyListing)
 }
 
-/// Makes the manifest reach the store before the snapshot that it refers to.
 pub(super) fn writes_manifest_first() -> Arc<dyn Interceptor> {
     with_store_hook(DelaySnapshotUpload::default)
 }
 
-/// Store hook that deletes all other backups when a manifest is written.
 #[derive(Debug)]
 struct DeleteOtherBackups;
 
@@ -98,7 +94,6 @@ impl StoreHook for EmptyListing {
     }
 }
 
-/// Simulated duration of a snapshot upload.
 const SNAPSHOT_UPLOAD_DELAY: Duration = Duration::from_secs(2);
 
 /// Store hook that buffers each snapshot until its manifest has been written.

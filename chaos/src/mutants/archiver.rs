@@ -45,7 +45,6 @@ pub(super) fn reorders_transaction_writes() -> Arc<dyn Interceptor> {
     })
 }
 
-/// Returns the index of the second write in the first transaction that has several.
 fn second_write_index(lines: &[Value]) -> Option<usize> {
     let revision = |line: &Value| line["kv"]["mod_revision"].as_i64();
     let same =
@@ -63,7 +62,6 @@ fn edit_compressed_lines(packed: &[u8], change: LineEdit) -> io::Result<Vec<u8>>
     zstd::encode_all(text.as_bytes(), 1)
 }
 
-/// Store hook that edits the lines of every log file as it is written.
 #[derive(Debug)]
 struct EditLogLines(LineEdit);
 
@@ -86,7 +84,6 @@ impl StoreHook for EditLogLines {
     }
 }
 
-/// Store hook that drops the first non-empty log file.
 #[derive(Debug, Default)]
 struct DropFirstLogFile {
     /// The first revision of the dropped file, and whether the next file has been renamed to cover it.

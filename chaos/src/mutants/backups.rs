@@ -185,7 +185,6 @@ fn use_latest_backup(pod: &mut Value) {
     }
 }
 
-/// Rewrites the value of `flag` in the argument list at the JSON pointer `place`.
 fn rewrite_flag_value(pod: &mut Value, place: &str, flag: &str, change: fn(&str) -> String) {
     let arguments = pod.pointer_mut(place).and_then(Value::as_array_mut);
     let mut arguments = arguments.into_iter().flatten();

@@ -44,7 +44,7 @@ impl BugScore {
     }
 }
 
-/// Median number of generated scenarios needed to detect a bug, over the bugs that fuzzing found.
+/// Returns the median number of generated scenarios needed to detect a bug. Counts only the bugs that fuzzing found.
 #[must_use]
 pub fn median_seeds(scores: &[BugScore]) -> Option<u64> {
     let mut seeds: Vec<u64> = scores.iter().filter_map(|score| score.seeds).collect();

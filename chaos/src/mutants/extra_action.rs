@@ -29,7 +29,6 @@ use crate::{inspect::cluster_api, world::BACKUP_PVC_NAME};
 
 const CLIENT_PORT: u16 = 2379;
 
-/// Annotation that marks the safety backup taken before an in-place restore.
 pub(super) const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 /// An EtcdCluster and all pods, PVCs, ConfigMaps and EtcdBackups in its namespace.
@@ -54,7 +53,7 @@ pub enum ExtraAction {
     MakeAnew,
     /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
     GiveWord(String, String),
-    /// Creates an EtcdBackup. If that EtcdBackup already exists, annotates it as this restore request's safety backup.
+    /// Creates an EtcdBackup or, if it exists, annotates it as the pre-restore backup of the given restore request.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),
@@ -153,7 +152,7 @@ async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &s
     .await
 }
 
-/// Looks up the ID of `member` and calls `send` with it on each of the other members, until one call succeeds.
+/// Calls `send` with the ID of `member`, connecting to each other member in turn until a call succeeds.
 async fn call_via_other_member(
     operator: &Operator,
     seen: &ObservedObjects,

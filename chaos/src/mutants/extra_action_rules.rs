@@ -42,7 +42,6 @@ fn pvc_of_pod(seen: &ObservedObjects, pod: &Value) -> Option<Arc<Value>> {
     seen.claims.iter().find(|it| name(it) == claimed).cloned()
 }
 
-/// Returns a member pod that is not terminating but whose PVC is.
 fn pod_with_terminating_pvc(seen: &ObservedObjects) -> Option<&Arc<Value>> {
     let is_doomed =
         |pod: &&Arc<Value>| pvc_of_pod(seen, pod).is_some_and(|claim| is_terminating(&claim));
@@ -73,7 +72,6 @@ pub(super) fn restart_with_terminating_pvc(seen: &ObservedObjects) -> Option<Ext
     Some(ExtraAction::DeletePod(name(pod_with_terminating_pvc(seen)?).to_owned()))
 }
 
-/// Deletes the PVC of a member whose image tag differs from `spec.version`.
 pub(super) fn delete_pvc_on_upgrade(seen: &ObservedObjects) -> Option<ExtraAction> {
     let version = seen.cluster["spec"]["version"].as_str()?;
     let runs_another = |pod: &&Arc<Value>| {
@@ -127,8 +125,8 @@ fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
 
-/// Takes the pre-restore backup too late, after the restore. Annotates the backup as pre-restore only once it is
-/// complete, because the backup agent would not take an annotated backup at this point.
+/// Takes the pre-restore backup only after the restore. The pre-restore annotation is added once the backup is
+/// complete, because the agent would refuse to take an annotated backup after the restore.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     completed_restore(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
@@ -159,14 +157,14 @@ pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAc
     (!is_given).then(|| ExtraAction::GiveWord(key.to_owned(), value.to_owned()))
 }
 
-/// Returns `status.members`, including external members, if `status.guest` is true. Otherwise returns nothing.
+/// Returns `status.members` if the EtcdCluster has joined an external etcd cluster, and nothing otherwise.
 fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
 }
 
-/// Promotes any healthy learner while the EtcdCluster is a guest in an external etcd cluster.
+/// Promotes any healthy learner while the EtcdCluster is part of an external etcd cluster that it has joined.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
     let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;

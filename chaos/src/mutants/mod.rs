@@ -25,7 +25,6 @@ use simulator::world::{
     CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
 };
 use tokio::sync::watch;
-/// Empty call list, for bugs that alter none of the operator's own requests.
 const NO_CALLS: &[&str] = &[];
 
 pub static PLANTED_BUGS: LazyLock<Vec<PlantedBug>> =
@@ -53,7 +52,7 @@ pub enum BugMechanism {
     Message(fn(Vec<u8>) -> Vec<u8>),
     /// Replaces the first string with the second in every EtcdCluster that the operator reads.
     Misreads(&'static str, &'static str),
-    /// Lets this many calls through, then reports success for later ones without sending them.
+    /// Sends this many of the affected calls, then fakes a successful response to the rest without sending them.
     PretendAfter(u64),
     /// Performs the extra action that this function returns for the current cluster state.
     Besides(fn(&ObservedObjects) -> Option<ExtraAction>),
@@ -100,7 +99,6 @@ impl PlantedBugInterceptor {
         Self { inner, bug, memory: Mutex::new(0) }
     }
 
-    /// Returns the `(from, to)` replacement to apply to the response of `call`, if any.
     fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.bug.how {
@@ -124,7 +122,6 @@ impl PlantedBugInterceptor {
         *seen > count
     }
 
-    /// Returns the mutated request body, or `None` if the bug does not affect `call`.
     fn mutate_request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         if !self.affects_call(call) {
             return None;

@@ -11,7 +11,6 @@ use object_store::{
 use operator::agent::STORE_MOUNT;
 use simulator::world::{InterceptDecision, Interceptor, OutgoingCall};
 
-/// The real object store behind an agent's backup volume.
 pub(super) type BackingStore = Arc<dyn ObjectStore>;
 
 /// Overrides for object store operations. The default methods delegate to the real store.

@@ -9,7 +9,6 @@ use simulator::{kubernetes::api::ApiServer, world::OutgoingCall};
 
 use super::data_copies::object_name;
 
-/// The object that a request path refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CallTarget<'a> {
     pub(super) namespace: &'a str,
@@ -22,8 +21,7 @@ impl<'a> CallTarget<'a> {
         Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
 
-    /// Returns the objects that `call` targets. This is the object named in its path or, if the path names a
-    /// collection, the objects in `selected` (see [`collection_targets`]).
+    /// Returns the object named in the path of `call`, or the objects in `selected` if the path names a collection.
     pub(super) fn all_from_call(call: &'a OutgoingCall, selected: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::parse_path(call) {
             Some(target) if target.name.is_empty() => {
@@ -52,7 +50,7 @@ impl<'a> CallTarget<'a> {
     }
 }
 
-/// Returns the objects that a collection deletion selects. Empty for other calls.
+/// Returns the objects that `call` deletes if it is a `deletecollection` request, and nothing otherwise.
 pub(super) fn collection_targets(api: &ApiServer, call: &OutgoingCall) -> Vec<Arc<Value>> {
     let deletes = call.name.starts_with("DELETE ");
     deletes.then(|| api.collection_delete_targets(&call.path)).flatten().unwrap_or_default()

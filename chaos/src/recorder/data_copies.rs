@@ -23,7 +23,6 @@ use crate::{
 
 pub(super) struct ClusterObjects {
     pub(super) cluster: Arc<Value>,
-    /// The desired member count.
     wanted: Option<i64>,
     pub(super) pods: Vec<Arc<Value>>,
     pub(super) claims: Vec<Arc<Value>>,
@@ -53,8 +52,8 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 }
 
 impl ClusterObjects {
-    /// Finds the cluster that the name `object` refers to, and collects that cluster's objects. The name must be that
-    /// of a member's pod or PVC, or start with the cluster's name.
+    /// Collects the objects of the cluster that the name `object` belongs to. A name belongs to a cluster if it is the
+    /// name of a member's pod or PVC, or starts with the cluster's name.
     pub(super) fn for_object(api: &ApiServer, namespace: &str, object: &str) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
@@ -102,7 +101,7 @@ impl ClusterObjects {
         })
     }
 
-    /// Returns those of `claims` whose volumes have the reclaim policy `Delete`.
+    /// Returns the PVCs in `claims` whose volumes have the reclaim policy `Delete`.
     pub(super) fn claims_losing_data<'a>(
         &self,
         claims: impl Iterator<Item = &'a str>,
@@ -114,7 +113,6 @@ impl ClusterObjects {
         claims.filter(deleted).map(str::to_owned).collect()
     }
 
-    /// Returns the current voters, learners and copies of the data.
     pub(super) fn data_placement(&self, pods: &SimRuntime) -> DataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let statuses = self.pods.iter().filter_map(|pod| {
@@ -184,8 +182,8 @@ impl ClusterObjects {
         disks.iter().map(inspect).collect()
     }
 
-    /// Returns the name under which invariants track `volume`. This is its PVC's name, or the PersistentVolume's name
-    /// if a newer PVC has reused the PVC name. Deleting the newer PVC must not count as deleting this retained volume.
+    /// Returns the name by which invariants identify `volume`, normally its PVC's name. If a newer PVC has reused that
+    /// name, returns the PersistentVolume's name, so that deleting the newer PVC does not count as deleting `volume`.
     fn tracked_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
@@ -222,8 +220,8 @@ impl ClusterObjects {
 
 /// Whether the Raft log of `member` has diverged from the others, so that its data does not count as a copy.
 ///
-/// The log has diverged if `member` does not list an ID that two other members do list: one at the same or a lower
-/// applied index, and one at the same or a higher index. A removed ID never rejoins, so `member` should list it too.
+/// Divergence is detected when a member ID is missing from the list of `member`, but other members list that ID both
+/// before and after it in the log (by applied index). A removed ID never rejoins, so `member` should list it too.
 fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
@@ -253,7 +251,6 @@ fn node_matches_term(node: &Value, term: &Value) -> bool {
     })
 }
 
-/// Returns the objects of the cluster whose member list contains the ID `member`.
 pub(super) fn objects_for_member(
     world: &World,
     pods: &SimRuntime,

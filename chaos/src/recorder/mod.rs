@@ -33,7 +33,6 @@ use crate::{
 pub struct CallRecorder {
     inner: Arc<dyn Interceptor>,
     world: World,
-    /// The pod runtime, if pods are simulated in this process.
     pods: Option<SimRuntime>,
     adapter: Option<Arc<Adapter>>,
     state: Mutex<RecorderState>,
@@ -116,7 +115,6 @@ impl CallRecorder {
         DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
     }
 
-    /// Detects a non-destructive write that violates a pause or a maintenance window.
     fn detect_forbidden_change(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api(|api| restrictions::violated_restriction(api, call))?;
@@ -139,7 +137,6 @@ impl CallRecorder {
         Some(self.new_record(call.name.clone(), act, DataPlacement::default()))
     }
 
-    /// Returns the PVCs whose volumes `call` would delete, together with the objects of their cluster.
     fn volumes_deleted_by(
         &self,
         call: &str,
@@ -197,8 +194,8 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs whose volumes are lost if the pods selected by `goes` are deleted. Considers only terminating
-    /// PVCs, unless `all` is true. Ignores pods that are already terminating.
+    /// Returns the PVCs whose volumes are lost if the pods that match `goes` are deleted. Unless `all` is true, only
+    /// terminating PVCs count. Pods that are already terminating are ignored.
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
@@ -207,7 +204,6 @@ impl ClusterObjects {
     }
 }
 
-/// Reads `spec.replicas` from an object, a merge patch or a JSON patch.
 fn requested_replicas(sent: &Value) -> Option<u64> {
     let Some(operations) = sent.as_array() else { return sent["spec"]["replicas"].as_u64() };
     let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
@@ -219,7 +215,6 @@ fn is_dry_run(sent: &Bytes) -> bool {
     serde_json::from_slice::<Value>(sent).is_ok_and(|options| options["dryRun"][0] == "All")
 }
 
-/// Whether the call writes a member configuration that enables `force-new-cluster`.
 fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
     const FORCE_NEW_CLUSTER_PATTERNS: [&str; 6] = [
         "--force-new-cluster ",

@@ -36,7 +36,6 @@ const MUTATING_ETCD_CALLS: [&str; 7] = [
     "Downgrade",
 ];
 
-/// Returns the pause or maintenance restriction that the call violates, if any.
 pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Option<CallEffect> {
     let clusters = list_clusters(api, NAMESPACE);
     let target = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
@@ -84,8 +83,7 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     ["", "-client", "-config", "-tls"].contains(&rest) || of_member
 }
 
-/// Whether all members are ready and nothing requires a restart of `pod`, so that restarting it is maintenance and not
-/// a repair.
+/// Whether restarting `pod` is maintenance rather than a repair: all members are ready and nothing requires it.
 fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {

@@ -26,7 +26,6 @@ pub(super) const CHECKED_RESOURCES: [&str; 7] = [
     "secrets",
 ];
 
-/// Returns the call's target object if it exists and belongs to no cluster.
 pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<Arc<Value>> {
     let object = CHECKED_RESOURCES.contains(&target.plural).then(|| target.get_object(api))??;
     let clusters = list_clusters(api, target.namespace);

@@ -20,7 +20,7 @@ pub enum FaultCircumstance {
     PodGoing,
     /// The cluster has converged to its spec.
     Calm,
-    /// The cluster has not converged, and no other variant applies.
+    /// The cluster has not yet converged to its spec, and is in none of the more specific states.
     UnderWay,
 }
 

@@ -21,7 +21,6 @@ pub use self::{
     victim::{FaultTarget, FaultVictim, TargetRole},
 };
 
-/// Looks up the text for a value in a table of `(text, value)` pairs.
 fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], value: &T) -> &'static str {
     all.iter().find(|(_, it)| it == value).map_or("", |(text, _)| text)
 }

@@ -8,11 +8,11 @@ use crate::{Observation, Span};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultTrigger {
     Now,
-    /// After a delay. The scenario continues in the meantime.
+    /// Fires after a delay. The scenario continues in the meantime.
     In(Span),
-    /// As soon as the situation is observed. The scenario continues in the meantime.
+    /// Fires as soon as the cluster is observed in this state. The scenario continues in the meantime.
     When(TriggerSituation),
-    /// At this interval, either the given number of times or until it is cancelled.
+    /// Fires at this interval, either the given number of times or until it is cancelled.
     Every(Span, Option<u32>),
 }
 

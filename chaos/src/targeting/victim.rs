@@ -17,7 +17,7 @@ pub enum FaultTarget {
     Learner,
     /// The member in the pod with this ordinal.
     Ordinal(u32),
-    /// This number of followers, in pod order.
+    /// The given number of followers, taken in pod order.
     Followers(u32),
     /// The leader and just enough followers to form a majority of the voters.
     Majority,
@@ -142,13 +142,13 @@ impl FaultTarget {
         }
     }
 
-    /// Selects the two ends of a network link: a victim for `self`, whose `peer` is a different pod for `other`.
+    /// Selects the two ends of a network link. The returned victim matches `self`, and its `peer` matches `other`.
     #[must_use]
     pub fn find_link(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
         self.choose_link(other, observed, 0)
     }
 
-    /// Like [`FaultTarget::find_link`], but `choice` breaks ties, as in [`FaultTarget::ranked_victims`].
+    /// Selects the two ends of a network link for `self` and `other`. `choice` picks among equally preferred members.
     #[must_use]
     pub fn choose_link(
         self,
@@ -208,11 +208,11 @@ impl fmt::Display for FaultVictim {
     }
 }
 
-/// Whether the membership lists the pod's member as a learner.
+/// Whether the member list shows the pod's member as a learner. An unstarted member has no name, so it matches any pod
+/// whose name is not listed.
 ///
-/// Uses the member list because learners rarely respond. A learner that received a snapshot serves clients only after
-/// it has published its name, and by then it is a voter. An unstarted member has no name yet, so it is matched to any
-/// pod whose name is not in the list.
+/// Learners rarely respond themselves: after receiving a snapshot, a learner serves clients only once it has published
+/// its name, and by then it is a voter.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);
@@ -220,7 +220,6 @@ fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
 }
 
-/// Returns the leader's ID according to the member with the highest applied index.
 fn leader_id(observed: &Observation) -> Option<u64> {
     let newest = observed.members().max_by_key(|member| member.applied)?;
     (newest.leader != 0).then_some(newest.leader)

@@ -30,11 +30,10 @@ pub(super) const SHARED_KEY_CLIENTS: u32 = 3;
 /// The TTL of every lease: one week, because the checker assumes that no lease expires during a history.
 const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
-/// etcd's error message for a lease that does not exist.
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// Returns the interval between rounds of competing requests, or `None` for traffic without writes. To keep the cost
-/// low, the clients send one request for every two puts in `rates`, and at most one round every `rates.per`.
+/// Returns the interval between rounds of shared-key requests, or `None` if `rates` has no puts. To limit the cost,
+/// there is one request for every two puts, and at most one round per `rates.per`.
 pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
     Some((rates.per * 2 * SHARED_KEY_CLIENTS).checked_div(rates.puts)?.max(rates.per))
 }
@@ -100,7 +99,7 @@ impl SharedKeyClient {
     }
 }
 
-/// Sends `request` for `key`. Asks for the previous value where possible, so that writes are also checked as reads.
+/// Sends `request` for `key`. Writes ask for the previous value where possible, so that the checker can verify it too.
 async fn send(client: &mut Client, key: String, request: Request) -> Result<Response, Error> {
     Ok(match request {
         Request::Get => {

@@ -53,8 +53,8 @@ pub struct TrafficRates {
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     pub keys: u32,
-    /// The number of this history, which selects the key prefix. Traffic that restarts on existing data needs a new
-    /// number, because its history does not contain the earlier writes to the old keys.
+    /// The number of the history that this traffic records, which selects the key prefix. Use a new number when traffic
+    /// restarts on existing data, because the new history lacks the earlier writes to the old keys.
     pub history: u32,
 }
 
@@ -229,7 +229,7 @@ impl TrafficClient {
         }
     }
 
-    /// Returns the key to write in this turn. A writer owns the keys whose number modulo `clients` equals its index.
+    /// Returns the key for write number `turn`. Each writer owns the keys with `key % clients == index`.
     fn key_to_write(&self, turn: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
         self.key_name(self.index + self.clients * (turn % own))

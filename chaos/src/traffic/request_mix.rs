@@ -12,7 +12,7 @@ const SHARED_KEY_COUNT: usize = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AllowedRemovals {
     pub deletes: bool,
-    /// Clients attach keys to leases and revoke the leases.
+    /// Whether clients may attach keys to leases and revoke those leases.
     pub leases: bool,
 }
 
@@ -29,7 +29,6 @@ struct HeldLease {
     was_used: bool,
 }
 
-/// Generates one client's requests on the shared keys from the responses it has seen.
 pub(super) struct RequestGenerator {
     client: u32,
     history: u32,
@@ -56,7 +55,6 @@ impl RequestGenerator {
         }
     }
 
-    /// Chooses the next request and the key that it is for.
     pub(super) fn next_request(&mut self, removals: AllowedRemovals) -> (String, Request) {
         self.turn += 1;
         let value = format!("s{}-{}", self.client, self.turn);
@@ -76,7 +74,6 @@ impl RequestGenerator {
         (self.keys[key].clone(), request)
     }
 
-    /// Updates the client's known values and lease from a completed operation.
     pub(super) fn record_result(&mut self, operation: &Operation) {
         // Response times depend on the run's seed, so mixing them in makes later choices depend on it too.
         self.rng.mix(operation.ended.as_micros() as u64);
@@ -102,7 +99,7 @@ impl RequestGenerator {
         }
     }
 
-    /// Returns a lease ID that is unique to this turn, client and history.
+    /// Returns a lease ID that no other request, client or history uses.
     fn lease_id(&self) -> i64 {
         (i64::from(self.history) + 1) << 36 | i64::from(self.client) << 32 | i64::from(self.turn)
     }

@@ -7,12 +7,10 @@ impl SplitMix64 {
         Self(seed)
     }
 
-    /// Mixes `input` into the state, so that later random numbers depend on it.
     pub(super) fn mix(&mut self, input: u64) {
         self.0 = self.next_below(u64::MAX) ^ input;
     }
 
-    /// Returns a pseudo-random number in `0..sides`.
     pub(crate) fn next_below(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

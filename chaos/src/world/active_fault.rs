@@ -20,7 +20,7 @@ pub struct ActiveFault {
     /// The targeted member. Empty if the fault targets no member.
     pub victim: FaultVictim,
     pub lasts: Duration,
-    /// The delay that the fault adds, if its sentence gives one.
+    /// The latency that the fault adds. Meaningful only for a fault with a `<delay>` parameter.
     pub delay: Duration,
     /// The operator call that triggers the fault, as `(nth, kind)`.
     pub call: (u32, OperatorCall),
@@ -72,7 +72,6 @@ impl ActiveFault {
         !self.ends.lock().is_empty()
     }
 
-    /// Ends the fault by running its undo steps in order.
     pub(crate) async fn undo(&self) -> WorldResult {
         let ends = self.ends.lock().clone();
         for end in ends {

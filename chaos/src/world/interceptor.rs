@@ -33,14 +33,12 @@ pub struct OperatorInterceptor {
 #[derive(Default)]
 struct InterceptorState {
     rules: Vec<ActiveRule>,
-    /// The number of rules added so far, used to assign rule IDs.
     last_id: u64,
     kills: Vec<PendingKill>,
     /// The stale API server that cache reads are redirected to, if any.
     reads: Option<String>,
-    /// Calls that a fault could have hit.
+    /// The number of calls checked against the fault rules, used to select every second call.
     candidates: u64,
-    /// Requests that no operator may send.
     forbidden_acts: Vec<ForbiddenAct>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
@@ -49,7 +47,7 @@ struct InterceptorState {
 struct ActiveRule {
     number: u64,
     rule: FaultRule,
-    /// The trace that records the calls which this rule rejects or leaves unanswered. Nothing else logs those calls.
+    /// Where to log the calls that this rule rejects or leaves unanswered. They are not logged anywhere else.
     trace: Option<Trace>,
 }
 
@@ -66,13 +64,13 @@ impl Default for OperatorInterceptor {
 }
 
 impl OperatorInterceptor {
-    /// Returns the requests seen so far that no operator may send.
+    /// Returns the forbidden requests seen so far: write storms, and deletions without a UID precondition.
     #[must_use]
     pub fn forbidden_acts(&self) -> Vec<ForbiddenAct> {
         self.state.lock().forbidden_acts.clone()
     }
 
-    /// Returns how often each coverage situation occurred.
+    /// Returns how often each event that fuzzing must cover, such as a stale read, has occurred, by event name.
     #[must_use]
     pub fn situation_counts(&self) -> BTreeMap<String, u64> {
         self.state.lock().situations.clone()
@@ -133,10 +131,9 @@ impl Interceptor for OperatorInterceptor {
 
     /// Redirects watches and paginated lists to the stale API server.
     ///
-    /// A lagging server serves stale watches. It serves stale lists only to clients that accept any version, such as Go
-    /// informers; a list at the latest version is a quorum read (Kubernetes documentation, "Kubernetes API concepts",
-    /// semantics of `resourceVersion`). The operator lists at the latest version, but gets stale lists as a harder
-    /// test.
+    /// Stale watches are realistic, but stale lists are a deliberately harder test. Real servers send them only to
+    /// clients that accept any version, such as Go informers. The operator lists at the latest version, which is a
+    /// quorum read (Kubernetes documentation, "Kubernetes API concepts", semantics of `resourceVersion`).
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
         if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
             return None;
@@ -160,10 +157,10 @@ impl Interceptor for OperatorInterceptor {
     }
 }
 
-/// The name of the coverage situation in which a stale API server served a read.
+/// The key under which fuzzing coverage counts reads served by a stale API server.
 pub const STALE_READ_SITUATION: &str = "the operator read what was true no more";
 
-/// Returns the name of the coverage situation in which the operator was killed before or after `call`.
+/// Returns the key under which fuzzing coverage counts operator kills before or after `call`.
 #[must_use]
 pub fn kill_situation_name(timing: CallTiming, call: OperatorCall) -> String {
     let timing = match timing {
@@ -251,7 +248,6 @@ fn has_uid_precondition(options: &Bytes) -> bool {
     options.pointer("/preconditions/uid").is_some_and(Value::is_string)
 }
 
-/// Whether the call is a deletion or a pod eviction.
 fn is_deletion(call: &OutgoingCall) -> bool {
     call.name.starts_with("DELETE ") || call.name == "POST pods/eviction"
 }

@@ -35,7 +35,7 @@ pub use self::{
 };
 use crate::{Violation, adapter::Adapter, destructive_call::DestructiveCall};
 
-/// The namespace that scenarios use when they have the world to themselves.
+/// The namespace of a scenario that does not share its Kubernetes cluster with others.
 pub const NAMESPACE: &str = "default";
 
 /// The name of the PVC that stores backups. No other object uses this name.
@@ -54,7 +54,7 @@ pub enum NetworkFault {
 /// A method that injects a fault must register its undo step on the [`ActiveFault`] before it breaks anything.
 #[async_trait]
 pub trait World: Send + Sync {
-    /// Returns the world's name on the command line.
+    /// Returns the name that selects this world on the command line.
     fn name(&self) -> &'static str;
 
     fn clock(&self) -> Clock;
@@ -77,8 +77,8 @@ pub trait World: Send + Sync {
     /// Runs a task on the user's machine.
     fn spawn(&self, task: BoxFuture<()>);
 
-    /// How long the user's Kubernetes requests may keep failing before the run fails. Zero if faults do not affect the
-    /// user.
+    /// How long the scenario's own Kubernetes requests may keep failing before the run fails. Zero if faults never
+    /// affect those requests.
     fn patience(&self) -> Duration {
         Duration::ZERO
     }
@@ -125,7 +125,7 @@ pub trait World: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the invariant violations detected between the user's observations.
+    /// Returns the invariant violations that the world itself detected, in between the scenario's observations.
     fn noticed(&self) -> Vec<Violation> {
         Vec::new()
     }
@@ -168,7 +168,7 @@ pub trait World: Send + Sync {
         Err(unsupported_error(""))
     }
 
-    /// Drops or delays traffic between the member and the victim's peer, or all hosts if it has no peer.
+    /// Drops or delays packets between the victim and its peer, or between the victim and all hosts if it has no peer.
     async fn disturb(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
         Err(unsupported_error(""))
     }

@@ -7,7 +7,6 @@ use simulator::{
 
 use super::NAMESPACE;
 
-/// Returns the names of the PersistentVolumes behind a pod's PVCs.
 pub(super) fn pod_volume_names(world: &Kubernetes, pod: &str) -> Vec<String> {
     world.with_api(|api| {
         let Some(pod) = api.get(&PODS, NAMESPACE, pod) else { return Vec::new() };

@@ -22,13 +22,10 @@ use parking_lot::Mutex;
 use simulator::{s3, world::VolumeWrapper};
 use tokio::time::sleep;
 
-/// The time that a snapshot transfer takes while the store is slow.
 const SLOW_TRANSFER_DELAY: Duration = Duration::from_secs(70);
 
-/// The file name suffixes of snapshots: plain, compressed, encrypted, or both.
 const SNAPSHOT_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
 
-/// A manifest or a log file is transferred this many times faster than a snapshot.
 const SMALL_FILE_SPEED_FACTOR: u32 = 100;
 
 /// The active faults of the backup store. Clones share the same state.
@@ -43,7 +40,6 @@ pub struct StoreFaults {
 }
 
 impl StoreFaults {
-    /// Returns a hook that wraps the pods' backup store mount with these faults.
     pub(super) fn mount_wrapper(&self) -> Arc<VolumeWrapper> {
         let faults = self.clone();
         Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
@@ -77,7 +73,6 @@ impl StoreFaults {
         Err(Error::Generic { store: "volume", source: Box::new(stale) })
     }
 
-    /// Sleeps for the file's transfer time. Fails if the store is unavailable before or after.
     async fn simulate_transfer(&self, file: &Path) -> Result<()> {
         self.check_available()?;
         let time = self.transfer_time(file.as_ref());

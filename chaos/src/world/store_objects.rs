@@ -23,7 +23,7 @@ pub struct StoreObject {
 
 #[derive(Clone)]
 enum StoreLocation {
-    /// A volume's in-memory files. Operations on them complete immediately.
+    /// A file on a simulated volume: the volume's in-memory store, and the path. Operations complete immediately.
     Volume(Arc<InMemory>, Path),
     Bucket(S3),
 }

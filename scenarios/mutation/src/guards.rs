@@ -11,7 +11,6 @@ use syn::{
     visit::{self, Visit},
 };
 
-/// Methods whose closure argument returns a `bool`.
 const PREDICATE_METHODS: [&str; 10] = [
     "all",
     "any",

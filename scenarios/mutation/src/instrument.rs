@@ -24,7 +24,7 @@ pub struct Mutant {
     bytes: Range<usize>,
 }
 
-/// Returns the always-true and always-false mutants of every guard in `paths`.
+/// Returns two mutants, always true and always false, for every Boolean condition in the files under `paths`.
 pub fn all_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {

@@ -26,7 +26,7 @@ pub struct Results {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Stage {
     pub name: String,
-    /// The IDs of the mutants that would have changed the value of their guard during a passing command.
+    /// The IDs of the mutants that a passing command reached: their condition had the opposite of the forced value.
     pub reached: BTreeSet<usize>,
     /// For each caught mutant, the command that failed.
     pub caught: BTreeMap<usize, String>,

@@ -24,7 +24,6 @@ pub struct StageLimits {
     pub tries: usize,
 }
 
-/// A command that passes without a mutant.
 struct PassingCommand<'a> {
     command: &'a str,
     reached: BTreeSet<usize>,
@@ -81,7 +80,7 @@ fn run_command(command: &str, variable: &str, value: &OsStr) -> Result<bool, Err
     Ok(status.success())
 }
 
-/// `filter_map` on several threads. The results are in the order of `items`.
+/// Applies `work` to `items` on `jobs` threads, and returns the `Some` results in the order of `items`.
 fn parallel_filter_map<'a, T: Sync, R: Send>(
     items: &'a [T],
     jobs: usize,

@@ -20,7 +20,7 @@ pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
     if *ACTIVE_MUTANT == Some(id) { forced } else { original }
 }
 
-/// Records that the mutant would have changed the value of its guard.
+/// Logs that mutant `id` would have changed the value of its condition.
 fn log_reached_mutant(id: usize) {
     let mut logged = LOGGED_MUTANTS.lock().expect("no thread panics while it logs");
     if !logged.contains(&id) {

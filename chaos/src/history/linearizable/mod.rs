@@ -35,7 +35,6 @@ impl Default for SearchBudget {
 }
 
 impl SearchBudget {
-    /// The search budget is computed for at least this many operations, even if the history is shorter.
     const MIN_BUDGETED_OPERATIONS: usize = 5_000;
 
     fn max_steps(self, operations: usize) -> usize {
@@ -43,8 +42,8 @@ impl SearchBudget {
     }
 }
 
-/// Checks the history with the default budget. An undecided key is reported as a violation; use [`verify`] to
-/// distinguish the two.
+/// Checks that the history is linearizable, using the default search budget. A key that exhausts the budget is reported
+/// as a violation; [`verify`] reports it as undecided instead.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     verify(&history.operations(), SearchBudget::default()).into_violations()

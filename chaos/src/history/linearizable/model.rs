@@ -7,7 +7,7 @@ use crate::history::{Request, Response};
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct KeyState<'a> {
     value: Option<&'a str>,
-    /// The lease that the key is attached to.
+    /// The ID of the lease that the key is attached to.
     attached: Option<i64>,
     /// Leases that are granted and not revoked.
     leases: BTreeSet<i64>,
@@ -33,7 +33,6 @@ impl<'a> KeyState<'a> {
         }
     }
 
-    /// Returns the state after etcd has applied the request.
     pub(super) fn after_request(&self, request: &'a Request) -> Self {
         let mut next = self.clone();
         if !self.can_apply(request) {

@@ -15,9 +15,9 @@ use std::{
 
 use crate::history::{Operation, Request, Response};
 
-/// The operations on one key, ready for the search.
+/// The input of the linearizability search: the operations on one key.
 pub(super) struct SearchProblem<'a> {
-    /// Sorted by call time.
+    /// The operations that must have taken effect, sorted by call time.
     pub(super) required: Vec<RequiredOperation<'a>>,
     pub(super) optional: Vec<OptionalGroup<'a>>,
 }
@@ -32,11 +32,10 @@ pub(super) struct RequiredOperation<'a> {
 /// A group of equal requests with unknown outcomes. A linearization may contain any number of them.
 pub(super) struct OptionalGroup<'a> {
     pub(super) request: &'a Request,
-    /// The call times of the requests, sorted.
+    /// When each of the requests was sent, in ascending order.
     pub(super) calls: Vec<Duration>,
 }
 
-/// Splits the operations on one key into required and optional ones, and drops the irrelevant ones.
 pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'a> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.began);
@@ -63,9 +62,9 @@ pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchPr
 struct UsedValuesAndLeases<'a> {
     /// For each value, the time at which a response first returned it.
     returned: BTreeMap<&'a str, Duration>,
-    /// Values that a transaction expected.
+    /// The values that a compare-and-swap expected.
     compared: BTreeSet<&'a str>,
-    /// Leases that a put or a revoke named.
+    /// The lease IDs used by a put or a revoke.
     leases: BTreeSet<i64>,
 }
 

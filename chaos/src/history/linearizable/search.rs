@@ -20,20 +20,19 @@ pub(super) enum SearchOutcome<'a> {
     OutOfBudget,
 }
 
-/// A search node: the state after a prefix of a linearization.
+/// The state of the search after some of the operations have been linearized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchNode<'a> {
-    /// The number of required operations that are either in the prefix or in `ready`.
+    /// How many required operations are already linearized or are listed in `ready`.
     admitted: usize,
     /// Indexes of the required operations that may come next.
     ready: Vec<usize>,
     state: KeyState<'a>,
 }
 
-/// The number of operations that a prefix uses from each optional group, by group index.
+/// For each `OptionalGroup`, by index, how many of its requests the partial linearization contains.
 type UsedCountByGroup = BTreeMap<usize, usize>;
 
-/// Searches for a linearization in at most `budget` steps.
 pub(super) fn find_linearization<'a>(
     problem: &SearchProblem<'a>,
     budget: usize,
@@ -71,12 +70,11 @@ fn is_multiset_subset(fewer: &UsedCountByGroup, more: &UsedCountByGroup) -> bool
 }
 
 impl<'a> SearchNode<'a> {
-    /// Returns the ready operation with the earliest deadline; `None` once the linearization is complete.
     fn next_due_operation(&self, problem: &SearchProblem<'a>) -> Option<usize> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Adds to `ready` every required operation that was called no later than the earliest deadline in `ready`.
+    /// Adds to `ready` each required operation that may come next, because it began before any ready one had to finish.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.admitted) {
             let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
@@ -89,7 +87,7 @@ impl<'a> SearchNode<'a> {
         self
     }
 
-    /// Returns the node that follows the required operation `index`, or `None` if its response is impossible here.
+    /// Appends the required operation `index` to the linearization. Returns `None` if etcd could not give its response.
     fn after_required(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
@@ -99,7 +97,8 @@ impl<'a> SearchNode<'a> {
         })
     }
 
-    /// Returns one successor node for each unused optional request that was sent by `now` and would change the state.
+    /// Returns the nodes reached by applying one more request of unknown outcome. Only requests that were sent by `now`
+    /// and that change the key's state are tried.
     fn after_optional(
         &self,
         problem: &SearchProblem<'a>,
