@@ -18,7 +18,6 @@ use crate::{
     },
 };
 
-/// The number of steps after which a run counts as a livelock.
 const MAX_RUN_STEPS: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -42,7 +42,7 @@ impl World {
         ordinals().filter(|slot| self.members[*slot].role == Role::Learner).count()
     }
 
-    /// Applies the immediate effects of a member starting or stopping: the cluster bootstraps, or loses its leader.
+    /// Bootstraps the cluster if possible, and drops a leader that has stopped or lost quorum.
     pub fn bootstrap_or_drop_leader(&mut self) {
         if !self.formed {
             self.try_bootstrap();
@@ -120,7 +120,7 @@ impl World {
         self.bootstrap_or_drop_leader();
     }
 
-    /// Removes the member at `slot` and stops it. Marks its status entry and configuration file as a removed member's.
+    /// Removes and stops the member at `slot`. Marks its status entry and configuration file as left over.
     fn remove_member(&mut self, slot: usize) {
         if self.members[slot].role == Role::None {
             return;

@@ -139,7 +139,7 @@ impl World {
         self.step_if(self.kube.bad != bad, |world| world.kube.bad = bad)
     }
 
-    /// Stores the operator's StatefulSet. Its template counts as outdated if the operator's cache missed an edit.
+    /// Stores the applied StatefulSet. Its template is outdated if the operator's cache missed a spec edit.
     pub fn write_stateful_set(&mut self, set: StatefulSetState) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {

@@ -17,7 +17,7 @@ pub const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
 pub enum StateAge {
     /// One second: shorter than every timeout of the planner.
     Young,
-    /// 30 seconds: pods have settled, and no deadline has passed.
+    /// 30 seconds: past the planner's short delays, but before any of its deadlines.
     Settled,
     /// Ten minutes: longer than every deadline.
     Old,

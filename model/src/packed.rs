@@ -51,7 +51,6 @@ impl BitReader {
     }
 }
 
-/// The packed value of the leader field when there is no leader.
 const NO_LEADER: u64 = 7;
 
 impl PackedWorld {

@@ -18,7 +18,7 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PassOutcome {
-    /// The pass completes. This also covers a failed action, because the operator does not remember the result.
+    /// The pass completes. A pass whose action fails needs no variant, because the operator does not remember failures.
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
@@ -202,7 +202,8 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
     }
 }
 
-/// Writes the status from `decision` to `after`. Marks entries whose member or PVC has gone since it was observed.
+/// Writes the status from `decision` to `after`. If an entry's member or PVC has gone since the operator observed it,
+/// the entry is marked as referring to the earlier one.
 fn write_status(before: &World, after: &mut World, decision: &Decision) {
     for slot in ordinals() {
         let mut record = decision.records[slot];

@@ -209,7 +209,6 @@ mod tests {
     use super::*;
     use crate::world::{MemberState, Pod, RemainingBudget, StatefulSetState, Template, Published};
 
-    /// Returns a converged cluster of `voters` running voters, with member 0 as leader.
     fn running_cluster(voters: u8) -> World {
         let left = RemainingBudget { edits: 0, faults: 0 };
         let mut world = World::new(voters, left);

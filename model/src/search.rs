@@ -72,7 +72,6 @@ impl VisitedStates {
         })
     }
 
-    /// Returns the fingerprints on the path from an initial state to the state `to`.
     fn path_to(&self, to: u32) -> Vec<u64> {
         let mut at = to_vec_index(to);
         let mut path = vec![self.in_order[at]];
@@ -138,7 +137,6 @@ struct UntracedViolation {
     broken: BrokenRule,
 }
 
-/// The number of expanded states between two progress reports.
 const STATES_PER_PROGRESS_REPORT: usize = 1 << 16;
 
 impl Search<'_> {
@@ -212,7 +210,6 @@ impl Search<'_> {
         Some(UntracedViolation { state, taken: vec![(step, *world)], is_fault_free: false, broken })
     }
 
-    /// Replays the path to a violation and describes each step.
     fn build_trace(&mut self, found: UntracedViolation) -> Violation {
         let path = self.known.path_to(found.state);
         let mut world = self

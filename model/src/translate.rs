@@ -39,7 +39,7 @@ pub struct Translator {
 struct MemberFixtures {
     ordinal: u32,
     name: String,
-    /// The member ID at this ordinal. Members that join later get the bootstrap ID too, so they look like initial ones.
+    /// The member ID at this ordinal. The model uses the ID of an initial member, even for a member that joins later.
     id: u64,
     peer_url: String,
     client_url: String,
@@ -380,7 +380,6 @@ fn unavailable_condition(view: &OperatorView) -> Condition {
     }
 }
 
-/// Returns the ID of a removed member that had this ordinal.
 fn removed_member_id(slot: usize) -> u64 {
     0xea00 + u64::from(ordinal_to_u8(slot))
 }

@@ -19,15 +19,15 @@ use operator::tls::{
 const CERT_HOLDER_COUNT: usize = 3;
 const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
-/// Longer than the time that clients are given to pick up a changed CA bundle.
+/// The age given to a propagated CA bundle. It exceeds the time that the operator gives clients to load one.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Signer {
-    /// The cluster's current CA, numbered by how often the user has replaced the CAs.
+    /// The cluster's own CA. The number counts how often the user has replaced the CAs.
     Cluster(u8),
-    /// The designated successor of the cluster CA with the same number.
+    /// The CA that is prepared to replace the [`Signer::Cluster`] CA with the same number.
     Next(u8),
     /// The external CA of a user-supplied certificate.
     Company(u8),
@@ -281,14 +281,13 @@ impl<'a> CertificateFixtures<'a> {
         next
     }
 
-    /// Whether the CA bundles of `next` accept the server and peer certificates of `shown`. The peer client certificate
-    /// is not checked: it cannot be observed, but it changes together with the other two.
+    /// Whether a member with the CA bundles of `next` accepts the server and peer certificates of `shown`. The peer
+    /// client certificate is skipped: the operator cannot observe it, and it always changes together with those two.
     fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
         let (shown, next) = (&self.sets[shown], &self.sets[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
     }
 
-    /// Whether two signer sets have the same CA bundles for clients and peers.
     fn have_same_ca_bundles(&self, one: SignerSetId, other: SignerSetId) -> bool {
         let (one, other) = (&self.sets[one], &self.sets[other]);
         one.accepted == other.accepted && one.peers_accepted == other.peers_accepted
@@ -310,7 +309,6 @@ impl TrustState {
         }
     }
 
-    /// Returns the state after the operator reconciles the certificates.
     fn reconcile_certificates(mut self, certs: &mut CertificateFixtures<'_>) -> Self {
         let mut started = self.started.iter();
         let input = RotationInput {
@@ -332,7 +330,6 @@ impl TrustState {
         self
     }
 
-    /// Returns every successor state, each with a description of its step.
     fn successors(&self, certs: &mut CertificateFixtures<'_>, changes: u8) -> Vec<(String, Self)> {
         let reconciled = self.reconcile_certificates(certs);
         let mut steps = vec![("the operator reconciles the certificates".to_owned(), reconciled)];

@@ -107,7 +107,7 @@ states! {
 }
 
 states! {
-    /// The volume that a status entry names, compared with the current PVC.
+    /// Whether a status entry names no volume, the member's current PVC, or a different PVC.
     Volume { None, Same, Other }
 }
 
@@ -162,9 +162,9 @@ pub struct KubeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StaleCache {
     pub kube: KubeState,
-    /// For each ordinal, whether the cache is right about the pod: it is the same pod, or is absent in both.
+    /// For each ordinal, whether the cached pod is the live pod. Also true if neither exists.
     pub same_pod: [bool; MAX_MEMBERS],
-    /// For each ordinal, whether the cache is right about the PVC: it is the same PVC, or is absent in both.
+    /// For each ordinal, whether the cached PVC is the live PVC. Also true if neither exists.
     pub same_claim: [bool; MAX_MEMBERS],
     /// Whether the pod template has been edited since the cache froze.
     pub edited: bool,
@@ -205,7 +205,6 @@ pub fn ordinals() -> std::ops::Range<usize> {
     0..MAX_MEMBERS
 }
 
-/// Converts an ordinal to `u8`, saturating.
 pub(crate) fn ordinal_to_u8(slot: usize) -> u8 {
     u8::try_from(slot).unwrap_or(u8::MAX)
 }

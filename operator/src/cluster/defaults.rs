@@ -23,9 +23,9 @@ pub enum Defaults {
 /// Default retention for periodic compaction: the first example in etcd's documentation ("Maintenance", auto
 /// compaction).
 const DEFAULT_PERIODIC_RETENTION: &str = "1h";
-/// Default retention for compaction by revision. Without a number, etcd keeps all history in that mode.
+/// The number of revisions that compaction by revision keeps by default. If unset, etcd keeps all history in that mode.
 const DEFAULT_REVISION_RETENTION: &str = "10000";
-/// Default `snapshot-count`, as in etcd 3.6. With the tenfold default of 3.5, the WAL outgrows small volumes.
+/// Default `snapshot-count`, as in etcd 3.6. With etcd 3.5's default of 100,000, the WAL outgrows small volumes.
 const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
 
 /// Volume space reserved for the WAL: etcd keeps five 64 MB files and preallocates one more.
@@ -46,7 +46,7 @@ impl Defaults {
         }
     }
 
-    /// Parses a recorded name. An unknown name comes from a later release, and maps to the newest defaults.
+    /// Parses a name from [`Self::recorded_name`]. A later release's unknown name maps to the newest defaults.
     #[must_use]
     pub fn from_recorded_name(name: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];

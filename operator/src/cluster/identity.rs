@@ -40,7 +40,7 @@ pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// EtcdCluster annotation that approves removing external members. The value holds the member IDs and the first segment
-/// of the EtcdCluster's UID, because clusters bootstrapped with the same flags have the same member IDs.
+/// of the EtcdCluster's UID. The UID is needed because two clusters can have the same member IDs.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
 /// EtcdCluster annotation with a timestamp. For one day from that time, maintenance does not wait for a window.
@@ -107,8 +107,8 @@ impl ClusterIdentity {
         if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
     }
 
-    /// Returns the etcd name that a member uses while it runs with `force-new-cluster` in quorum recovery number
-    /// `recovery`.
+    /// Returns the temporary etcd name of a member that runs with `force-new-cluster`. `recovery` is the sequence
+    /// number of the quorum recovery.
     #[must_use]
     pub fn recovering_member(&self, ordinal: u32, recovery: u32) -> String {
         format!("{}.recovery-{recovery}", self.member(ordinal))
@@ -323,7 +323,7 @@ impl ClusterIdentity {
     }
 
     /// Returns the initial cluster token for restoring `backup`. For an in-place restore, `replaces` is the old cluster
-    /// ID. The token then includes both, so that IDs and data directories differ from the old ones and for each backup.
+    /// ID. The token then includes that ID and `backup`, so that each restore gets its own IDs and data directories.
     #[must_use]
     pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
         match replaces {

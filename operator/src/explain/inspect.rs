@@ -79,7 +79,6 @@ struct ClusterObserver<'a> {
     stores: Stores,
     clusters: Store<EtcdCluster>,
     valid: LastValidSpec<'a>,
-    /// The cluster's certificates, or `None` if it has none yet.
     certificates: Option<Certificates>,
 }
 

@@ -149,7 +149,6 @@ impl Explanation {
     }
 }
 
-/// Summarizes every member, plus any pod or PVC that has no member.
 fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummary> {
     let identity = &desired.identity;
     let mut known: BTreeMap<u32, (u64, bool)> = BTreeMap::new();
@@ -191,7 +190,6 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
         .collect()
 }
 
-/// Summarizes an external member (one that this operator does not run).
 fn summarize_external_member(
     desired: &Desired,
     observed: &Observed,

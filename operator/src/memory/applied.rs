@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-/// How long a write is remembered. Watches normally lag by milliseconds, but by much more on an overloaded API server.
-/// This is long enough to avoid most repeated writes in that case.
+/// How long a write is remembered. It covers most of the watch lag of an overloaded API server; normal lag is
+/// milliseconds.
 const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -51,8 +51,8 @@ impl RecentWrites {
     }
 }
 
-/// Frees an empty map's allocation. An emptied `BTreeMap` keeps a node for eleven entries, and these maps are almost
-/// always empty.
+/// Frees the memory of an empty map. An emptied `BTreeMap` keeps a node with room for eleven entries, which is wasteful
+/// because the maps in `RecentWrites` are almost always empty.
 fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
@@ -110,7 +110,7 @@ impl ReconcileMemory {
         self.with_cluster(cluster, |state| state.applied.objects.insert(object, applied));
     }
 
-    /// Whether this `resourceVersion` of `object` (`KIND NAME`) is known to be superseded.
+    /// Whether the API server is known to have a newer `resourceVersion` of `object` (`KIND NAME`) than `version`.
     #[must_use]
     pub fn is_superseded(&self, cluster: &EtcdCluster, object: &str, version: &str) -> bool {
         self.with_cluster(cluster, |state| {
@@ -118,19 +118,19 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that this `resourceVersion` of `object` has been superseded.
+    /// Records that the API server has a newer `resourceVersion` of `object` than `version`.
     pub fn record_superseded(&self, cluster: &EtcdCluster, object: String, version: &str) {
         let superseded = (version.to_owned(), Instant::now());
         self.with_cluster(cluster, |state| state.applied.superseded.insert(object, superseded));
     }
 
-    /// Whether the last check that found no drift had this input fingerprint.
+    /// Whether an earlier drift check, whose inputs had this `fingerprint`, found all objects in sync with the spec.
     #[must_use]
     pub fn is_known_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster(cluster, |state| state.applied.unchanged == Some(fingerprint))
     }
 
-    /// Records that no object had drifted for this input fingerprint.
+    /// Records that the drift check, whose inputs had this `fingerprint`, found all objects in sync with the spec.
     pub fn record_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
         self.with_cluster(cluster, |state| state.applied.unchanged = Some(fingerprint));
     }

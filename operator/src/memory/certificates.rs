@@ -11,10 +11,8 @@ use crate::{api::EtcdCluster, tls::Certificates};
 /// Interval between checks that the Secrets mounted by applications still exist. The operator has no permission to
 /// watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between reads of the Secrets' contents, and so the longest delay before a user's new certificate is
-/// noticed.
+/// Interval between reads of the certificate Secrets. A new certificate from the user is noticed within this time.
 const IDLE_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Recheck interval while certificates are being rotated or have a problem.
 const ROTATION_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Recheck interval while a new cluster is waiting for a certificate to be signed, which is usually quick.
 const SIGNING_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -55,8 +53,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches `certificates`. `settled` means that no work remains, and `validity` is the remaining lifetime of the
-    /// members' certificates. Expired certificates are rechecked often, because all clients need their replacement.
+    /// Caches the result of reconciling the certificates. `settled` means that no work remains. `validity` is the
+    /// remaining lifetime of the members' certificates. Expired ones block all clients, so they are rechecked often.
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,

@@ -49,7 +49,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches a comparison result. `NotAsked` and `Nobody` clear the cache instead, because the next alarm may be real.
+    /// Caches the result of comparing the members' data. A result that shows no corruption (`NotAsked` or `Nobody`)
+    /// clears the cache instead, so that the next alarm is checked again.
     pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
         self.with_cluster(cluster, |state| match corruption {
             CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,

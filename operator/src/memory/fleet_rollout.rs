@@ -10,7 +10,6 @@ use tokio::time::Instant;
 use super::{ClusterKey, ReconcileMemory, cluster_key};
 use crate::api::EtcdCluster;
 
-/// Maximum number of clusters that restart for a new operator release at the same time.
 const MAX_CONCURRENT_ROLLOUTS: usize = 4;
 /// A rollout without progress for this long counts as stuck. A member normally restarts within seconds.
 const STUCK_ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);

@@ -105,7 +105,6 @@ mod tests {
 
     use super::*;
 
-    /// Returns a minimal EtcdCluster with this name and `resourceVersion`.
     pub(super) fn test_cluster(name: &str, version: &str) -> EtcdCluster {
         let cluster = serde_json::json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
@@ -116,7 +115,6 @@ mod tests {
         serde_json::from_value(cluster).expect("a cluster")
     }
 
-    /// Returns an empty memory and the only cluster in its cache.
     pub(super) fn demo_memory() -> (ReconcileMemory, EtcdCluster) {
         let (store, mut writer) = reflector::store();
         let demo = test_cluster("demo", "1");

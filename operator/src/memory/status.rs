@@ -17,7 +17,7 @@ const RESPONSE_TTL: Duration = Duration::from_secs(1);
 pub(super) struct StatusMemory {
     written: Option<WrittenStatus>,
     written_at: Option<Instant>,
-    /// Whether `written` came from outside the running reconcile.
+    /// Whether the status in `written` was written by a task other than the running reconcile.
     is_concurrent: bool,
     response: Option<RecentResponse>,
 }
@@ -28,7 +28,6 @@ struct WrittenStatus {
     status: EtcdClusterStatus,
 }
 
-/// The EtcdCluster's state in a recent API server response.
 struct RecentResponse {
     spec: SpecVersion,
     version: Option<String>,
@@ -109,7 +108,7 @@ impl ReconcileMemory {
         self.with_recent_response(cluster, |response| response.version.clone())?
     }
 
-    /// Whether a recent API server response had the same spec version as `cluster`.
+    /// Whether a recent API server response confirms that the spec of the cached `cluster` is still current.
     #[must_use]
     pub fn is_spec_confirmed(&self, cluster: &EtcdCluster) -> bool {
         self.with_recent_response(cluster, |it| it.spec == SpecVersion::from_cluster(cluster))

@@ -10,10 +10,9 @@ use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
 const SYNCED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Recheck interval for a cluster without users, where a check costs one call. The check is needed because another
-/// operator instance may have created users before it exited.
+/// Recheck interval for a cluster without users. A check costs one etcd call, and finds any users that a previous
+/// operator process created.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// Recheck interval while users cannot be synced.
 const SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct LastUsersCheck {

@@ -135,7 +135,7 @@ pub enum RestartReason {
 /// Why a member is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemovalReason {
-    /// The desired size is smaller.
+    /// The cluster has more members than `spec.size` asks for.
     ScaleDown,
     /// The learner did not start or catch up in time. It is added again afterwards.
     LearnerLate,
@@ -168,7 +168,7 @@ impl Action {
         }
     }
 
-    /// Returns the ordinal of the affected member, if the action affects one of ours.
+    /// Returns the ordinal of the member that the action affects, unless that is an external member or there is none.
     #[must_use]
     pub fn ordinal(&self) -> Option<u32> {
         match self {
@@ -244,7 +244,6 @@ impl fmt::Display for RestartReason {
 }
 
 impl Action {
-    /// Formats the maintenance actions: alarms, defragmentation and downgrades.
     fn fmt_maintenance(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DisarmAlarm { id: 0 } => {

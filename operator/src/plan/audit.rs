@@ -176,7 +176,8 @@ fn is_restore_ready(observed: &Observed) -> bool {
     })
 }
 
-/// Checks that a running pod listens on its new peer URL. A recreated pod listens on both URLs.
+/// Checks that a member's peer URL changes only if its running pod already listens on the new URL. A pod that is not
+/// running is exempt, because it listens on both URLs once it is recreated.
 fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else { return None };
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running)?;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Gate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
-/// The maximum number of log entries that a member may lag and still count as caught up. etcd promotes at 90 % of the
-/// leader's index; this avoids calls that it would reject.
+/// The maximum number of log entries that a member may lag and still count as caught up. The limit avoids promotion
+/// requests that etcd would reject: etcd requires 90 % of the leader's index.
 pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
@@ -17,13 +17,13 @@ pub(super) struct Cluster<'a> {
     pub(super) desired: &'a Desired,
     pub(super) observed: &'a Observed,
     pub(super) members: BTreeMap<u32, &'a Member>,
-    /// External members, which this operator does not run.
     pub(super) others: Vec<&'a Member>,
     pub(super) gate: Gate,
 }
 
 impl<'a> Cluster<'a> {
-    /// Returns `None` if `list` is empty, two members share an ordinal, or a managed member has an unexpected peer URL.
+    /// Sorts the member `list` into managed and external members. Returns `None` if `list` is empty, two members share
+    /// an ordinal, or a managed member has an unexpected peer URL.
     pub(super) fn from_membership(
         desired: &'a Desired,
         observed: &'a Observed,
@@ -52,7 +52,6 @@ impl<'a> Cluster<'a> {
         self.others.iter().copied().filter(|member| !member.learner)
     }
 
-    /// Returns the number of StatefulSet replicas that the managed members need.
     pub(super) fn required_replicas(&self) -> u32 {
         self.highest_ordinal().map_or(0, |highest| highest + 1)
     }
@@ -96,7 +95,6 @@ impl<'a> Cluster<'a> {
         u32::try_from(self.voters().count()).unwrap_or(u32::MAX)
     }
 
-    /// Whether members still have to be added, promoted or removed.
     pub(super) fn is_resizing(&self) -> bool {
         self.has_learners() || self.voter_count() != self.desired.size
     }

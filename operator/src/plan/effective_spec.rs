@@ -18,7 +18,7 @@ use crate::{
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
 };
 
-/// A pod that takes longer than this to start may need the pending edit as a repair.
+/// If a pod takes longer than this to start, a spec edit that waits for a maintenance window is applied as a repair.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The spec that new pods are rendered from.
@@ -44,13 +44,13 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
     held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
 }
 
-/// Whether the StatefulSet keeps its current pod template. Also true for [`EffectiveSpec::PendingOn`], in which case
-/// the controller plans again with the etcd release that the variant holds.
+/// Whether the StatefulSet keeps its current pod template instead of getting the one from the spec. Also true for
+/// [`EffectiveSpec::PendingOn`]: the controller then plans again with that variant's etcd release.
 pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     choose_spec(desired, observed, now) != EffectiveSpec::Pending
 }
 
-/// Returns the etcd release that the members run, if the spec names another one and no member has moved to it.
+/// Returns the members' current etcd release, if the spec names a different release that no member runs yet.
 fn running_release(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
     let (versions, target) = (recorded_versions(desired, observed), desired.version);
     let version = versions.iter().copied().max()?;
@@ -97,15 +97,14 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
     problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
-/// Whether an approved in-place restore uses a snapshot from a later minor release than `running`, which cannot read
-/// it. The restore request then counts as approval of the upgrade.
+/// Whether an approved in-place restore uses a snapshot that is too new for the `running` etcd version to read. The
+/// restore request then also approves the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by =
         in_place::ready_restore_source(desired, observed).and_then(|source| source.etcd_version);
     made_by.is_some_and(|it| it.is_later_minor_than(running))
 }
 
-/// Whether the change is a minor upgrade whose backup is not complete.
 fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     // No backup is requested before members on reused volumes have answered, and none is observed at size 0.
     let is_early = observed.status.version.is_none();
@@ -114,7 +113,7 @@ fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVe
     desired.version.is_later_minor_than(running) && (is_missing || desired.size == 0)
 }
 
-/// Whether something is broken that a new pod template may repair.
+/// Whether the cluster has a fault that recreating pods from the edited spec may repair.
 fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     let is_broken = |(ordinal, pod): (&u32, &PodView)| {
         !pod.terminating
@@ -136,7 +135,8 @@ fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
     !pod.running && is_late && !is_starting && !has_lost_data
 }
 
-/// Whether a voter runs but has never become ready, although the cluster has a quorum. That is how a bad edit stops a rollout.
+/// Whether a voter runs but has never become ready, although the cluster has quorum. A bad spec edit typically stalls a
+/// rollout in this state.
 fn is_stuck_unready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let name = desired.identity.member(ordinal);
     let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);

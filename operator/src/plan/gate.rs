@@ -26,7 +26,7 @@ pub struct QuorumError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gate {
     voters: BTreeMap<u64, bool>,
-    /// Voters that have a leader. They count towards quorum, healthy or not.
+    /// IDs of the voters that see a leader. They count towards quorum even if they are unhealthy.
     with_leader: BTreeSet<u64>,
 }
 
@@ -142,9 +142,9 @@ impl Gate {
 
 /// Whether the member reports the same leader as the rest of the cluster.
 ///
-/// A healthy voter must also serve reads (see `serving_members`): after a partition heals, it may receive heartbeats
-/// while its own messages wait for a TCP retransmission (seen for 14 s on 3.5.21). A `NOSPACE` alarm is ignored,
-/// because every member reports it.
+/// This alone does not make a voter healthy; it must also serve reads (see `serving_members`). After a partition heals,
+/// a voter may receive heartbeats while its own messages wait for a TCP retransmission (seen for 14 s on 3.5.21). A
+/// `NOSPACE` alarm is ignored, because every member reports it.
 fn agrees_on_leader(report: &MemberReport, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }

@@ -162,7 +162,8 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     plan
 }
 
-/// Adds a pod repair to an idle in-place restore `plan`, so that a spec edit can fix a member that fails to start.
+/// Adds a pod repair to the `plan` of an in-place restore, if it has no other step. This lets a spec edit fix a member
+/// that fails to start.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -371,7 +372,6 @@ fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     })
 }
 
-/// Returns the reason for waiting if Kubernetes rejects the creation of a member's pod.
 fn pod_creation_rejected(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let (ordinal, why) = observed.refused_pods.first_key_value()?;
     let what = format!("create Pod {}", desired.identity.member(*ordinal));
@@ -388,7 +388,6 @@ impl Plan {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }
 
-    /// Sets the action and the rule name from `decided`. Leaves the plan unchanged if `decided` is `None`.
     fn with_action(self, decided: Option<(Action, &'static str)>) -> Self {
         match decided {
             Some((action, rule)) => Self { action: Some(action), rule: Some(rule), ..self },

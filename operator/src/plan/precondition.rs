@@ -97,8 +97,8 @@ impl Action {
     }
 }
 
-/// Returns the preconditions for adding a learner. A member that serves without a usable PVC gets a replacement, but
-/// the PVC cache may only be lagging.
+/// Returns the preconditions for adding a learner. If a serving member seems to have no usable PVC, the learner is its
+/// replacement, so the executor must confirm that this is not just a lagging cache.
 fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
@@ -109,8 +109,8 @@ fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     serving.map(precondition).collect()
 }
 
-/// Returns the preconditions for a restart. The node is not checked if the pod is already down, or during a quorum
-/// recovery.
+/// Returns the preconditions for restarting a pod. Its node must accept new pods, unless the pod is already down or a
+/// quorum recovery needs the restart.
 fn restart_preconditions(
     ordinal: u32,
     why: RestartReason,

@@ -145,8 +145,8 @@ pub(super) fn next_step(
     (settled, None)
 }
 
-/// Returns the first repair action that is safe without quorum, with the name of its rule. Falls back to volume
-/// expansion, which waits for nothing.
+/// Returns the first repair action that is safe without quorum, with the name of its rule. If there is none, returns a
+/// volume expansion, which is always safe.
 pub(super) fn repair_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -178,7 +178,6 @@ fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
-/// Reports an unhealthy voter when no rule has anything to do.
 fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
     let unhealthy = cluster.gate.unhealthy_voters().next();
     if let Some(waiting) = unhealthy.and_then(|_| fence::wait_while_fenced(cluster)) {

@@ -72,7 +72,6 @@ pub enum BackupReason {
 }
 
 impl Task {
-    /// Whether the task prepares, applies or reverts a change to the members.
     pub(super) fn affects_members(&self) -> bool {
         match self {
             Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,

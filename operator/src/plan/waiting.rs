@@ -459,7 +459,6 @@ fn parenthesized(trouble: &Option<String>) -> String {
     trouble.as_ref().map_or_else(String::new, |trouble| format!(" ({trouble})"))
 }
 
-/// Describes a rollout for status messages: an upgrade, a downgrade or a spec change.
 pub(super) fn describe_rollout(change: Option<&(String, String)>) -> String {
     let Some((from, to)) = change else { return "rolling out the changed spec".to_owned() };
     let read = |text: &String| text.parse::<EtcdVersion>().ok();

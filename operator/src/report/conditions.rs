@@ -82,7 +82,6 @@ pub(super) fn compute_conditions(
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 
-/// Returns the condition reason and message for a requested change that was rejected, if any.
 fn rejected_change_reason(
     desired: &Desired,
     observed: &Observed,
@@ -134,8 +133,8 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
     }
 }
 
-/// Computes `Ready` from the phase, so that it causes no status writes of its own. A briefly unavailable member affects
-/// only `Degraded`.
+/// Computes the `Ready` condition. It follows the phase, so it causes no extra status writes. A briefly unavailable
+/// member affects only `Degraded`.
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
@@ -151,8 +150,8 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     new_condition(READY, holds, &format!("{phase:?}"), message)
 }
 
-/// Whether the cluster counts as stopped: `spec.size` is 0, no member has its data on a deleted PVC, and no pod remains
-/// that still has to leave a cluster with external voters.
+/// Whether the cluster counts as stopped. `spec.size` must be 0, and no member may have its data on a deleted PVC. If
+/// there are external voters, all managed pods must also be gone.
 fn is_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
@@ -268,7 +267,6 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
     ))
 }
 
-/// The shell command that compacts etcd's history up to the current revision.
 const COMPACT_COMMAND: &str =
     "etcdctl compact $(etcdctl get . --count-only -w fields | awk '/Revision/ {print $3}')";
 

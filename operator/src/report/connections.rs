@@ -29,7 +29,6 @@ pub(super) fn client_endpoints(desired: &Desired, observed: &Observed) -> Vec<St
     }
 }
 
-/// Computes `status.tls`. Returns `None` if there is no usable certificate.
 pub(super) fn tls_status(desired: &Desired, observed: &Observed) -> Option<TlsStatus> {
     let not_after = observed.certificates.as_ref()?.not_after?;
     Some(TlsStatus {

@@ -11,7 +11,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Returns the existing cluster that this plan starts to join.
 pub(super) fn cluster_being_joined<'a>(
     observed: &'a Observed,
     plan: &Plan,
@@ -46,7 +45,8 @@ fn is_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Computes `status.guest`: whether there are external members, and the managed ones joined them or have all left.
+/// Computes `status.guest`. It is true if the cluster has external members, and the managed members either joined them
+/// through `spec.bootstrap.join` or have all left.
 pub(super) fn has_joined_external_cluster(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || cluster_being_joined(observed, plan).is_some();

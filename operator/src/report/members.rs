@@ -113,9 +113,9 @@ fn member_status(
     }
 }
 
-/// Returns the PVC to record as the member's volume, or `None` to keep the recorded one. If `is_recorded`, a PVC that
-/// is terminating or newer than the container is ignored. Otherwise its age is not checked, because the container's
-/// start time comes from the node's clock, which may be behind the API server's.
+/// Returns the PVC to record as the member's volume, or `None` to keep the recorded one. If a volume `is_recorded`, a
+/// PVC that is terminating or newer than the container does not replace it. For the first record the PVC's age is
+/// ignored, because the container's start time comes from the node's clock, which may be behind.
 fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);
@@ -169,7 +169,7 @@ pub(super) fn status_without_quorum(
     }
 }
 
-/// Updates a member's previous status from its pod's readiness, for when etcd requires a login that the operator lacks.
+/// Updates a member's previous status from its pod's readiness. Used when the operator has no etcd credentials.
 fn status_from_readiness(
     desired: &Desired,
     observed: &Observed,

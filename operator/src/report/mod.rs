@@ -113,7 +113,6 @@ fn pod_selector(identity: &ClusterIdentity) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-/// Returns a status with only the fields about quorum loss and recovery set.
 fn recovery_only_status(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
     let previous = &observed.status;
     let recoveries =
@@ -134,7 +133,7 @@ fn recovery_only_status(desired: &Desired, observed: &Observed, now: Timestamp) 
     }
 }
 
-/// Returns the backup status of a restore drill's cluster, which holds only the result of the key comparison.
+/// Returns `status.backup` for a drill (restore test) cluster: only the result of comparing its keys with the backup.
 fn drill_comparison_status(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
@@ -171,8 +170,8 @@ pub fn cluster_id(observed: &Observed) -> Option<String> {
     observed.status.cluster_id.clone().or_else(known)
 }
 
-/// Computes the status just after a majority stopped responding, when the cause may be just a leader election. Keeps
-/// the previous conditions, and marks the members that no longer respond as unhealthy.
+/// Computes the status for the first moments without quorum, when the cause may be only a leader election. Keeps the
+/// previous conditions, and marks the members that no longer respond as unhealthy.
 #[must_use]
 pub fn provisional_status(
     desired: &Desired,
@@ -258,7 +257,7 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
 }
 
 /// Whether two statuses are equal apart from the reason and message of `Progressing`. If so, the status write can be
-/// skipped when another step follows at once. A change to the members must be written: later reconciles depend on it.
+/// skipped when another step follows immediately. Member changes are never skipped, because later reconciles read them.
 #[must_use]
 pub fn differ_only_in_progress(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     are_equal_ignoring(one, other, |status| {
@@ -314,7 +313,7 @@ pub fn invalid_spec_status(
     status
 }
 
-/// Counts quorum recoveries. A recovery counts once the surviving member runs under its recovery name.
+/// Computes `status.recoveries`. A quorum recovery counts once the surviving member runs under its temporary name.
 fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
     let under_way =
         members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
@@ -323,8 +322,8 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
 
 /// Computes `status.lostAtIndex`, the highest commit index in the current outage.
 ///
-/// It follows the members' reports at first, because a majority that fails during an observation may still commit an
-/// entry. It is frozen once the status offers a recovery, unless the user's approval has expired.
+/// At first it follows the members' reports, because a failing majority may still commit an entry. It stops changing
+/// once the status suggests a recovery to the user, unless the user's approval has expired.
 fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
@@ -377,7 +376,7 @@ fn is_settled(
         && external_members::managed_voter_counts(desired, observed, gate).0 == size
 }
 
-/// Returns the highest etcd version that a member reports. If some member is silent, `status.version` counts too.
+/// Returns the highest etcd version that a member reports. If any member does not respond, `status.version` counts too.
 fn latest_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reports = members.iter().filter_map(|member| observed.report_of(member.id));
@@ -425,7 +424,6 @@ fn compute_phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: b
     }
 }
 
-/// Whether any pod still has to be recreated from the desired template.
 fn has_outdated_pods(desired: &Desired, observed: &Observed) -> bool {
     let mut pods = observed.pods.values().filter(|_| !is_rendered_by_newer_operator(observed));
     pods.any(|pod| pod.template.as_deref() != Some(desired.template_hash.as_str()))

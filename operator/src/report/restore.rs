@@ -12,7 +12,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Computes `status.restore`. `cluster_id` is the cluster ID in the new status.
 pub(super) fn restore_status(
     desired: &Desired,
     observed: &Observed,

@@ -75,8 +75,8 @@ pub fn quorum_lost_status(
     }
 }
 
-/// Returns the number of running voters and of all voters. A recreated pod counts only once it has served, because it
-/// may have a different volume.
+/// Returns the number of running voters and the number of all voters. A recreated pod counts as running only once it
+/// has served, because it may have a different volume.
 fn count_running_voters(
     identity: &ClusterIdentity,
     status: &EtcdClusterStatus,

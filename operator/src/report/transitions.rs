@@ -51,7 +51,7 @@ fn certificate_transition(
     (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
 }
 
-/// Builds the transition for the changed condition `is`. The reason is `good` if `is` is true, and `bad` otherwise.
+/// Builds the event for the changed condition `is`. Its reason is `good` if the status is `True`, and otherwise `bad`.
 fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
     Transition::new(fault, if fault { bad } else { good }, &is.message)

@@ -15,7 +15,6 @@ use crate::{
     resources::tls,
 };
 
-/// Overrides the spec to keep requiring client certificates while any EtcdUser depends on them.
 pub(super) fn keep_requiring_certificates(desired: &mut Desired, inputs: &DesiredStateInputs<'_>) {
     if desired.deleting || desired.requires_client_certificates() {
         return;
@@ -59,7 +58,6 @@ pub(super) fn keep_requiring_certificates(desired: &mut Desired, inputs: &Desire
     (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
 }
 
-/// Whether the StatefulSet's pod template has the TLS mode `Required`.
 fn template_requires_certificates(set: &StatefulSet) -> bool {
     let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let annotations = template.and_then(|it| it.annotations.as_ref());

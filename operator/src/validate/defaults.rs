@@ -37,9 +37,9 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
-/// Returns the largest volume size that the spec has ever requested. Each PVC records the earlier maximum in an
-/// annotation; for PVCs from earlier releases, the StatefulSet's claim template supplies it. That maximum is capped at
-/// the PVC's current request, because the user may revert an expansion that failed.
+/// Returns the largest volume size that the spec has ever requested. Each PVC records the previous maximum in an
+/// annotation. For PVCs without it, the StatefulSet's claim template is used. The previous maximum is capped at the
+/// PVC's current request, because the user may revert a failed expansion.
 fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
@@ -86,7 +86,6 @@ fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> De
     }
 }
 
-/// Whether the cluster is about to join an existing etcd cluster, or is joining one.
 fn is_joining(cluster: &EtcdCluster) -> bool {
     let wants_join = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     let status = cluster.status.as_ref();
@@ -140,7 +139,6 @@ mod tests {
         desired
     }
 
-    /// Returns the backend quota in MiB, given these live objects.
     fn quota_mib(cluster: &EtcdCluster, live: &LiveObjects) -> Option<i64> {
         let options = desired_with_defaults(cluster, live).options;
         options.quota_backend_bytes.map(|bytes| bytes >> 20)

@@ -42,7 +42,6 @@ impl MemberSetup {
     }
 }
 
-/// The inputs other than the spec that determine [`Desired`](super::Desired).
 pub(crate) struct DesiredStateInputs<'a> {
     pub(crate) setup: &'a MemberSetup,
     pub(crate) live: &'a LiveObjects,

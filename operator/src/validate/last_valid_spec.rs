@@ -91,9 +91,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     }
 }
 
-/// Applies the stricter spec checks that earlier releases lacked, ignoring errors that `last_valid_spec` also has.
-/// Otherwise an operator upgrade could leave a running cluster with no valid spec, and the operator would stop
-/// repairing the cluster.
+/// Applies the validation rules that earlier operator releases lacked. Errors that `last_valid_spec` also has are
+/// ignored. Otherwise an operator upgrade could leave a running cluster without a valid spec, and so without repairs.
 pub(super) fn check_strict_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
@@ -130,8 +129,8 @@ fn with_current_encryption(
     validate_without_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups in `earlier` if only the invalid spec `written` requests encryption, and returns whether it did.
-/// The user may already be writing secrets, and an unencrypted upload cannot be undone.
+/// Suspends backups in the fallback spec `earlier` if it has no encryption but the invalid spec `written` requests it.
+/// Returns whether it did. The user may already be writing secrets, and an unencrypted upload cannot be undone.
 fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
@@ -143,7 +142,6 @@ fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClus
     suspends
 }
 
-/// An EtcdCluster with the spec that applies to its backups.
 pub(crate) struct SpecForBackups<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
     /// Whether the retention settings are valid, so that expired backups can be deleted.
@@ -195,8 +193,8 @@ fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> L
     }
 }
 
-/// Whether the API server has pruned this object's fields according to the first release's CRD. This is detected by a
-/// missing `status.retentionPolicy`, which that CRD lacks and which every bootstrapped cluster otherwise has.
+/// Whether the first release's CRD has pruned fields from this object. A missing `status.retentionPolicy` shows that:
+/// the old CRD lacks the field, and every bootstrapped cluster otherwise has it.
 fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())

@@ -261,15 +261,14 @@ pub fn apply_downgrade(mut desired: Desired) -> Desired {
     desired
 }
 
-/// Returns an image reference without its tag or digest.
 pub(crate) fn image_repository(image: &str) -> &str {
     let name = image.rfind('/').map_or(0, |slash| slash + 1);
     let end = image[name..].find([':', '@']);
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for `runs`, the version that members will run. If that is the requested version `target`, a custom
-/// tag or digest in `image` is kept, since registries tag releases differently. Otherwise the tag becomes `v{runs}`.
+/// Returns the image for the etcd version `runs`. If that is the requested version `target`, a custom tag or digest in
+/// `image` is kept, because registries tag releases differently. Otherwise the tag becomes `v{runs}`.
 fn image_for_version(
     image: &str,
     target: EtcdVersion,
@@ -289,7 +288,6 @@ fn image_for_version(
     }
 }
 
-/// Parses the etcd version from an image's tag, if the tag contains one.
 pub(crate) fn version_from_image(image: &str) -> Option<EtcdVersion> {
     let tag = image[image_repository(image).len()..].strip_prefix(':')?;
     let tag = tag.split('@').next()?.trim_start_matches('v');

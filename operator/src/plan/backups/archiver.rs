@@ -18,23 +18,22 @@ use crate::{
 /// This is safe: two archivers that run at once do no harm.
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
-/// The minimum age at which a pod that lacks its cloud workload identity is recreated.
+/// The minimum age at which an archiver pod that lacks its cloud workload identity is recreated.
 const OUTDATED_POD_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a running archiver may take to become ready after a usable full backup, on top of one upload interval.
 const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// How many full backups in a row the archiver gets before the back-off applies. A busy cluster needs two.
+/// How many full backups in a row the log archiver may request before the back-off applies. A busy cluster needs two.
 const MAX_IMMEDIATE_BACKUPS: usize = 2;
-/// The initial delay between further full backups. It doubles up to `MAX_BACKOFF_DELAY`.
+/// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// Backups older than this do not increase the back-off.
 const BACKOFF_LOOKBACK: SignedDuration = SignedDuration::from_hours(24);
-/// If the archiver stored writes for this long after a full backup, that backup does not increase the back-off.
+/// A full backup does not increase the back-off if the archiver then streamed writes for at least this long.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
-/// Returns the next task for the log archiver: create its pod, delete it, or take a full backup.
 pub(in crate::plan) fn archiver_task(
     desired: &Desired,
     observed: &Observed,
@@ -72,14 +71,13 @@ pub(in crate::plan) fn archiver_task(
     }
 }
 
-/// Whether a full backup has completed since the archiver requested one.
 fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool {
     let made = backups.latest.as_ref().and_then(|it| it.completed);
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Infers a backup request that was lost with the previous archiver pod, and returns when the archiver became unready.
-/// The sign is a running archiver that stays unready although the cluster has quorum, with no backup taken since.
+/// Returns the time at which the archiver became unready, if it seems to wait for a full backup. Its request may have
+/// been lost with its previous pod. It seems to wait if it stays unready despite quorum, and no backup was taken since.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
@@ -135,7 +133,7 @@ fn may_resume_from_latest(
         || latest.completed.is_some_and(|it| now.duration_since(it) < ready_timeout(backups))
 }
 
-/// Whether the agent has requested so many backups in a row that the next one has to wait.
+/// Whether the log archiver has requested so many full backups in a row that the next one has to wait.
 fn is_backing_off(backups: &BackupsView, latest: &LatestBackup, now: Timestamp) -> bool {
     let counts = |created: &&Timestamp| {
         let has_helped = backups

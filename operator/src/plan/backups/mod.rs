@@ -15,7 +15,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Returns the backup, restore and drill tasks that accompany `plan`.
 pub(super) fn backup_tasks(
     desired: &Desired,
     observed: &Observed,
@@ -53,8 +52,8 @@ fn stop_restore_task(observed: &Observed) -> Option<Task> {
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
-/// Discards restored data that must not be reused: data that is damaged, or from `@latest` once the old cluster serves
-/// again. Otherwise the next restore of the same target would find it on the PVC and skip the download.
+/// Returns the task that discards restored data, if that data is damaged or belongs to a withdrawn `@latest` restore.
+/// Otherwise the next restore of the same target would reuse the data on the PVC and skip the download.
 fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
@@ -67,7 +66,7 @@ fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
-/// Backs up the current data before an in-place restore, to the store of the restore's source.
+/// Returns the task that backs up the current data before an in-place restore. It uses the restore source's store.
 fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {
@@ -91,8 +90,8 @@ fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) ->
     Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
 }
 
-/// Returns the next drill task. A drill uses this cluster's image, so it waits until that image runs here: a pull
-/// failure would otherwise be blamed on the backup.
+/// Returns the next task of a drill (restore test). A drill starts only once this cluster runs the spec's image. The
+/// drill uses that image too, so a pull failure would otherwise be reported as a bad backup.
 fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
     let (cluster, drill) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
     let end = || {
@@ -119,7 +118,8 @@ fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestam
     }
 }
 
-/// Returns the task that compares a serving drill cluster with its backup, unless the status has the result.
+/// Returns the task that compares the keys of a drill (restore test) cluster with its backup, once the cluster serves.
+/// Returns `None` if the status already has the result.
 fn drill_comparison_task(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();

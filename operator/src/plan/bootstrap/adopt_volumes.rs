@@ -64,7 +64,6 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     check_version_compatible(desired, observed)
 }
 
-/// The advice for the user when volumes cannot be adopted.
 const RESTORE_ADVICE: &str = "restore its data into an EtcdCluster with another name (in spec.bootstrap.restore, use the \
      PVC as the store and member/snap/db under its data directory as the file)";
 

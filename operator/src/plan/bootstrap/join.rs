@@ -48,7 +48,6 @@ fn display_name(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
-/// Returns why the cluster cannot be joined, with the remedy.
 fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
     if host.authenticates {
         return Some(

@@ -21,7 +21,7 @@ use crate::{
 pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
 /// Whether the cluster has been bootstrapped, according to the status or a member's configuration file. During a
-/// restore only the status counts, because the file looks like that of a started member from the beginning.
+/// restore only the status counts, because a restored member is configured from the start as if it had already run.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
         || (restored_backup(observed).is_none() && has_existing_cluster_config(observed))
@@ -32,15 +32,15 @@ fn has_existing_cluster_config(observed: &Observed) -> bool {
     files.any(|file| member_config::joins_existing(file))
 }
 
-/// Returns the backup that was restored to member 0's volume, as long as the cluster is new and has no ID yet.
+/// Returns the name of the backup that was restored to member 0's volume, if the cluster is new and has no ID yet.
 pub(super) fn restored_backup(observed: &Observed) -> Option<&String> {
     let files = observed.config.as_ref().map_or(0, |files| files.len());
     let is_new = observed.status.cluster_id.is_none() && files <= 1;
     observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
 }
 
-/// Returns the reason for waiting if an earlier cluster's PVCs exist. They may hold newer data than the bootstrap
-/// source.
+/// Returns a reason to wait if PVCs of an earlier cluster with this name exist. They may hold newer data than the new
+/// cluster would start with.
 pub(super) fn wait_for_earlier_volumes(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let earlier = observed.earlier.clone();
     let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
@@ -67,7 +67,7 @@ pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
 }
 
-/// Makes `plan` report a first start instead of a lost quorum, if no member has ever answered and no data is lost.
+/// Makes `plan` report a first start rather than lost quorum, if no member has ever responded and no data is lost.
 pub(super) fn with_first_start_reason(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
     let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
     if !is_silent || !observed.status.is_awaiting_first_members() {
@@ -105,8 +105,8 @@ fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> 
     (count > 0).then_some(count.min(MAX_CLUSTER_SIZE))
 }
 
-/// Makes the kubelet refresh the configuration file of a single member that bootstrapped without a seed pod. The old
-/// file has `initial-cluster-state: new`, so the member would bootstrap again if its volume were emptied.
+/// Makes the kubelet refresh the configuration file of a one-member cluster that bootstrapped without a seed pod. The
+/// mounted file still has `initial-cluster-state: new`, so the member would bootstrap again if its volume were emptied.
 pub(super) fn refresh_bootstrap_config(
     desired: &Desired,
     observed: &Observed,

@@ -28,8 +28,8 @@ const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// How much longer than for a member's pod the operator waits before it makes the kubelet resync a seed pod. A needless
-/// resync delays the pod's deletion by a second.
+/// Extra delay before the operator makes the kubelet resync a seed pod, on top of the delay for a member's pod. A
+/// needless resync would delay the seed pod's deletion by a second.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// A pod that is still terminating this long after its grace period is on an unreachable node.
@@ -140,9 +140,9 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Reduces the initial size to the number of seeded volumes, if they are a majority and the other seed pods time
-    /// out. Starting unseeded members instead is unsafe: the scheduler could give them the nodes that the seeded
-    /// volumes are bound to.
+    /// Shrinks the initial cluster to the seeded volumes, if they are a majority and the other seed pods have timed
+    /// out. Starting the unseeded members too would be unsafe: they could take the nodes that the seeded volumes are
+    /// bound to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
@@ -171,7 +171,6 @@ impl SeedPlanner<'_> {
         (!ordinals.is_empty()).then(|| SeedStep::Create { cluster: self.cluster.clone(), ordinals })
     }
 
-    /// The seed pods that have created their data directory.
     fn seeded_pods(&self) -> impl Iterator<Item = (u32, &SeedView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
         seeds.filter(|(ordinal, seed)| {
@@ -205,7 +204,6 @@ impl SeedPlanner<'_> {
         self.now.duration_since(ended) >= pause
     }
 
-    /// Returns the first seed pod failure, or else the first reason why a seed pod is not running.
     fn problem_message(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {

@@ -15,7 +15,7 @@ use crate::{
     validate::version_from_image,
 };
 
-/// How long to wait for a volume that no node can mount. The node may be replaced under the same name.
+/// How long a volume may be unmountable before its data counts as lost. Its node may return under the same name.
 const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The evidence that a member's data is lost.
@@ -66,7 +66,6 @@ impl DataLoss {
     }
 }
 
-/// Returns the evidence that the member with this ordinal and ID has lost its data, if any.
 pub(in crate::plan) fn detect_data_loss(
     observed: &Observed,
     ordinal: u32,
@@ -114,8 +113,8 @@ pub(in crate::plan) fn detect_data_loss(
     }
 }
 
-/// Whether the cluster has quorum and no member runs a later minor release of etcd than `pod`. If so, an error in `pod`
-/// that its etcd release is too old must come from the data on its volume, not from the cluster.
+/// Whether the cluster has quorum and no member runs a later minor release of etcd than `pod`. In that case, a "version
+/// too old" error in `pod` is caused by the data on its volume, not by the other members.
 fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberReport| {
@@ -124,7 +123,7 @@ fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
-/// Whether the member's etcd has started from the data on its current PVC. On an empty volume, it would have exited.
+/// Whether the member's etcd runs on the data of its current PVC. With an empty volume, etcd would have exited.
 pub(in crate::plan) fn started_from_pvc(observed: &Observed, ordinal: u32) -> bool {
     let Some((pod, claim)) = observed.pods.get(&ordinal).zip(observed.claims.get(&ordinal)) else {
         return false;
@@ -141,7 +140,6 @@ fn blocks_pvc_deletion(pod: &PodView) -> bool {
     !pod.terminating && (pod.running || pod.node.is_some() || pod.last_exit.is_some())
 }
 
-/// Returns the exit cause parsed from the container's termination message.
 pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
     ExitCause::of(&pod.last_exit.as_ref()?.message)
 }

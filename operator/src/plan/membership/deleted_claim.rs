@@ -23,7 +23,6 @@ pub(in crate::plan) fn loses_data_with_pod(
     is_claim_deleted(observed, ordinal, records.next())
 }
 
-/// Returns the name of the first member whose data is on a deleted PVC.
 pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<String> {
     let mut members = observed.status.members.iter();
     let member = members.find(|member| {
@@ -38,8 +37,8 @@ pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) ->
     Some(member.name.clone())
 }
 
-/// Whether the PVC on which the member last responded is terminating, gone or replaced. If the status does not record
-/// that PVC yet, it counts as deleted when the member serves although its PVC is missing, terminating or unbound.
+/// Whether the PVC on which the member last responded is terminating, gone or replaced. If the status records no PVC
+/// yet, returns whether the member serves although its current PVC is missing, terminating or unbound.
 pub(super) fn is_claim_deleted(
     observed: &Observed,
     ordinal: u32,

@@ -51,13 +51,12 @@ pub(in crate::plan) fn evacuate(cluster: &Cluster<'_>) -> RuleOutcome {
     }))
 }
 
-/// Whether a voter is serving from a deleted PVC.
 pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_to_replace(cluster).is_some()
 }
 
-/// Whether the cluster needs a learner beyond the desired size, to replace a member that runs on a deleted PVC. The
-/// count of members to replace includes unresponsive voters, because their PVCs may be deleted too.
+/// Whether the cluster needs a learner beyond the desired size, to replace a member that runs on a deleted PVC.
+/// Unresponsive voters also count as needing a replacement, because their PVCs may be deleted too.
 pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let stays = |(ordinal, member): &(u32, &Member)| {
@@ -67,8 +66,8 @@ pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
     has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
-/// Returns an interim desired state if scaling to 0 now would lose data on a deleted PVC, and otherwise `None`. The
-/// size of that state is the number of voters with intact PVCs, but at least 1.
+/// Returns a desired state to reach before scaling to 0, if stopping now would lose the data on a deleted PVC. Its size
+/// is the number of voters with intact PVCs, but at least 1.
 pub(in crate::plan) fn interim_desired_state(
     desired: &Desired,
     observed: &Observed,
@@ -95,7 +94,7 @@ pub(in crate::plan) fn interim_desired_state(
     })
 }
 
-/// Returns the next voter to replace. One whose PVC is already gone comes first, then the highest ordinal, which a
+/// Returns the next voter to replace. Prefers a voter whose PVC is already gone, then the highest ordinal, which a
 /// later scale-down would remove anyway.
 fn next_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
     let observed = cluster.observed;
@@ -122,8 +121,8 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// Lets `action` pass unless it deletes a pod, and with it the deleted PVC that holds a member's data. Such a restart
-/// becomes a reason for waiting, or an in-place image update if the pod is not running and its image is outdated.
+/// Returns `action`, unless it is a restart that would destroy a member's data on a deleted PVC. Then returns a reason
+/// to wait, or an in-place image update if the pod is not running and its image is outdated.
 pub(in crate::plan) fn guard_deleted_claim(
     desired: &Desired,
     observed: &Observed,
@@ -143,7 +142,6 @@ pub(in crate::plan) fn guard_deleted_claim(
     Err(Waiting::VolumeGoing { member })
 }
 
-/// Returns the reason for waiting to report while a member runs on a deleted PVC.
 pub(crate) fn wait_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable =
         || Some(Waiting::VolumeGoing { member: member_on_deleted_claim(desired, observed)? });
@@ -153,8 +151,8 @@ pub(crate) fn wait_on_deleted_claim(desired: &Desired, observed: &Observed) -> O
 /// A container that has restarted this often is assumed to need a new pod.
 const MAX_CONTAINER_RESTARTS: u32 = 3;
 
-/// Returns advice for a member on a deleted PVC that needs a restart before a replacement can join. Only the user may
-/// give up its copy of the data.
+/// Returns advice for the user if a member on a deleted PVC must restart before a replacement can join. The operator
+/// does not restart it, because that destroys its copy of the data.
 pub(in crate::plan) fn manual_repair_advice(
     desired: &Desired,
     observed: &Observed,

@@ -22,7 +22,7 @@ fn remaining_externals<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Me
     cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
-/// Whether the remaining healthy external members are a quorum without this operator's members.
+/// Whether the healthy external members form a quorum on their own. Those approved for removal do not count.
 pub(in crate::plan) fn have_own_quorum(cluster: &Cluster<'_>) -> bool {
     let healthy = remaining_externals(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     healthy.count() >= quorum(cluster.gate.voter_count())
@@ -72,8 +72,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
 }
 
-/// Returns the reason for waiting if `spec.size` is 0 and the external voters, which would then hold the only copies of
-/// the data, are fewer than the managed voters.
+/// Returns a reason to wait if `spec.size` is 0 and there are fewer external voters than managed ones. After the
+/// scale-down, the external voters would hold the only copies of the data.
 pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
@@ -92,8 +92,8 @@ pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[M
     !observed.others.urls.is_empty() && ahead.next().is_some()
 }
 
-/// Returns what a version change waits for, if an external member runs another minor release than the spec names. While
-/// members run the later release, members on the earlier release could not restart.
+/// Returns why a version change must wait, if an external member runs a different minor release than the spec names.
+/// Once some members run the later release, those on the earlier release cannot restart.
 pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let target = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
@@ -127,8 +127,8 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns advice to repair the network instead of recovering quorum, while the external members of a joined cluster
-/// may still be serving. After a recovery, they would shut down as soon as they reached the managed members again.
+/// Returns advice to repair the network, if the external members of a joined cluster may still be serving. A quorum
+/// recovery would be harmful: the external members would shut down as soon as they reached the managed ones again.
 pub(in crate::plan) fn partition_advice(
     identity: &ClusterIdentity,
     observed: &Observed,

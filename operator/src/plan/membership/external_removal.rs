@@ -7,7 +7,6 @@ use crate::{
     plan::{Approval, Cluster, Waiting},
 };
 
-/// Returns the `remove-members` annotation that approves removing these member IDs.
 fn removal_approval(identity: &ClusterIdentity, ids: impl Iterator<Item = String>) -> Approval {
     let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
     Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
@@ -21,7 +20,7 @@ pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> Str
     removal_approval_for(cluster, members).kubectl_command(&cluster.desired.identity)
 }
 
-/// Returns the removal approval that this waiting reason offers to the user, if any.
+/// Returns the `remove-members` annotation that the message of `waiting` suggests to the user, if any.
 pub(in crate::plan) fn offered_removal(
     cluster: &Cluster<'_>,
     waiting: &Waiting,
@@ -39,15 +38,14 @@ pub(in crate::plan) fn offered_removal(
     }
 }
 
-/// Returns advice on how to remove an unresponsive external member.
 pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     let member = cluster.others.iter().find(|it| it.id == id)?;
     let command = removal_command(cluster, &[member]);
     Some(format!("it is an external member; if it is permanently gone, remove it: {command}"))
 }
 
-/// Returns the names of the external voters that are not yet approved for removal, if any, and the approving
-/// annotation. The annotation lists every external voter in the status, because its value replaces the current one.
+/// Returns the names of the external voters whose removal is not approved yet, and the annotation that approves it. The
+/// annotation lists all external voters, because setting it overwrites the earlier approvals.
 pub(in crate::plan) fn voter_removal_approval(
     identity: &ClusterIdentity,
     observed: &Observed,

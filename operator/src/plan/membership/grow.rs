@@ -20,13 +20,12 @@ use crate::{
 /// changes.
 pub(crate) const LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-/// The message with which etcd exits when its member ID has been removed.
 const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
 
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
-/// How long the promotion of a learner waits for a second learner to be added. etcd accepts a new member once the
-/// voters have been connected for 5 s, so a rejection that lasts this long has another cause.
+/// How long the first learner's promotion is delayed so that a second learner can be added. etcd accepts a new member
+/// once the voters have been connected for 5 s, so waiting longer would not help.
 const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that is ready, removes one that is late or not needed, or returns the reason for waiting.
@@ -90,12 +89,12 @@ fn try_promote(
     }
 }
 
-/// How long the leader's dial to a peer takes to time out. Until then, the leader reports the peer as reachable even if
-/// only the peer's connection to the leader works.
+/// How long the leader takes to give up connecting to a peer. Until then, the leader reports the peer as reachable even
+/// if connections work only from the peer to the leader.
 const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
-/// Returns why the leader may be unable to reach the learner. etcd would promote a learner whose connections work only
-/// outbound.
+/// Returns why the leader may be unable to reach the learner. etcd does not check this: it would promote a learner that
+/// can open connections but not accept them.
 fn unreachable_reason(
     cluster: &Cluster<'_>,
     ordinal: u32,
@@ -119,8 +118,9 @@ fn unreachable_reason(
         .then(|| format!("waiting to confirm that the leader can reach the learner at {url}"))
 }
 
-/// Whether the learner has made no progress for `LEARNER_TIMEOUT`. The pod's age is only a fallback, because pods get
-/// recreated. A learner that is receiving a snapshot or waiting for a node is exempt: it would only start over.
+/// Whether the learner has made no progress for `LEARNER_TIMEOUT`. Uses the pod's age only if the learner's own age is
+/// unknown, because pods get recreated. A learner that is receiving a snapshot or is unschedulable never times out,
+/// because adding it again would not help.
 fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
@@ -189,9 +189,8 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     steps::add_learner(cluster).into_action()
 }
 
-/// Returns the number of learners that every voter's version allows, assuming 1 for an unknown version. A downgrade
-/// target counts too: that release would skip a second learner when replaying the log, and end up with a different
-/// membership.
+/// Returns the maximum number of learners that all voters' etcd versions allow; an unknown version allows 1. The target
+/// of a downgrade counts too, because that release would skip a second learner on log replay and so diverge.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     if !cluster.others.is_empty() {
         return 1;

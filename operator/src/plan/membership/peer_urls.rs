@@ -10,7 +10,7 @@ use crate::{
     plan::{Action, Cluster, Waiting, outcome::RuleOutcome},
 };
 
-/// Updates the next member's peer URL, the leader's last.
+/// Switches the peer URL of the next member to or from TLS. The leader goes last.
 pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
@@ -56,7 +56,6 @@ pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcom
     })
 }
 
-/// Returns the members whose peer URL scheme differs from the desired one.
 fn members_with_outdated_url<'a>(
     cluster: &'a Cluster<'_>,
 ) -> impl Iterator<Item = (u32, &'a Member)> {

@@ -64,8 +64,8 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
-/// Restarts a pod that can never run its member. That is so if the pod's PVC was deleted before the pod ran. For a
-/// member that has not started yet, it is also so if the pod has the previous member's volume or no configuration file.
+/// Restarts a pod that can never run its member: its PVC was deleted before it ran, or its member has not started yet
+/// and the pod has the previous member's volume or no configuration file.
 pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
@@ -99,9 +99,9 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
     restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }
 
-/// Whether a stuck pod waits for a volume that it will never get, because its PVC is missing or was recreated too late.
-/// A member that responds never counts: it is running, even if its kubelet has not reported that yet. The StatefulSet
-/// controller does not provide volumes for pods that already exist.
+/// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after scheduling. The
+/// StatefulSet controller does not provide volumes for existing pods. False if the member responds: it is then running,
+/// even if the kubelet has not reported that yet.
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck(pod, now));
     let claim = observed.claims.get(&ordinal);
@@ -117,7 +117,6 @@ fn was_recreated_after_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
     is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()
 }
 
-/// Whether the pod is still not running after `POD_STARTUP_GRACE_PERIOD`, and is not terminating.
 fn is_pod_stuck(pod: &PodView, now: Timestamp) -> bool {
     let age = pod.created.map(|created| now.duration_since(created));
     !pod.terminating && !pod.running && age.is_some_and(|age| age > POD_STARTUP_GRACE_PERIOD)

@@ -93,7 +93,6 @@ fn choose_member_to_remove<'a>(
     })
 }
 
-/// Whether the cluster tolerates a failure now, but would not after removing a healthy member.
 fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
     let (healthy, voters) = (cluster.gate.healthy_count(), cluster.gate.voter_count());
     let margin = |healthy: usize, voters: usize| healthy.saturating_sub(quorum(voters));
@@ -107,8 +106,8 @@ fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
     cluster.gate.healthy_count() <= size
 }
 
-/// A PVC that is at most this much older than a pod was created for that pod. The StatefulSet controller creates a PVC
-/// just before its pod, or later if the PVC goes missing.
+/// A PVC counts as created for a pod if it is at most this much older than the pod. The StatefulSet controller creates
+/// a PVC just before its pod, or later if the PVC goes missing.
 const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Whether a PVC was created for a pod that has never run. Its volume is empty, and the StatefulSet controller would
@@ -119,11 +118,11 @@ fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     for_it && !pod.has_run() && !pod.terminating
 }
 
-/// Deletes the PVC of a removed member. When it does so depends on the PVC's ordinal.
+/// Deletes the PVC of a removed member. The timing depends on the PVC's ordinal:
 ///
-/// Above the highest member, it waits until the StatefulSet deletes the pod. At an unused ordinal between members, it
-/// does not wait: the pod stays, and releases the volume when a member is added there. If that unused ordinal is beyond
-/// the desired size, the PVC stays until the pods above it are deleted.
+/// Above the highest member, the deletion waits until the StatefulSet deletes the pod. Between members, the PVC is
+/// deleted at once, and its pod releases the volume when a new member takes the ordinal. Between members but beyond the
+/// desired size, the PVC stays until the pods above it are deleted.
 pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(keep) = recover::retain_leftover_volume(cluster) {
         return RuleOutcome::Act(keep);

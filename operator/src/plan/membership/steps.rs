@@ -5,8 +5,8 @@
 use super::external_removal;
 use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
-/// Adds a learner at the lowest free ordinal. If that is above the highest member, it first waits until the ordinal's
-/// previous pod and PVC are gone. If it is between members, it does not wait: the old PVC goes when the pod restarts.
+/// Adds a learner at the lowest free ordinal. Above the highest member, the previous pod and PVC must be gone first.
+/// Between members there is no such wait, because the old PVC disappears when the pod restarts.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(waiting) = wait_for_down_voter(cluster) {
         return RuleOutcome::Wait(waiting);
@@ -47,7 +47,6 @@ pub(in crate::plan) fn transfer_leadership(
     Some(Action::MoveLeader { from, to, id })
 }
 
-/// Moves leadership to a healthy voter that this operator does not run.
 pub(in crate::plan) fn transfer_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Action> {
     let other = cluster.external_voters().find(|it| cluster.gate.is_healthy(it.id))?;
     let from = cluster.desired.identity.member(from);
@@ -67,8 +66,8 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
         .map(|(ordinal, member)| (ordinal, member.id))
 }
 
-/// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
-/// repair or remove the voter. A voter that is unreachable for the operator, but not for its peers, does not count.
+/// Returns a reason to wait if an external voter is down. etcd then rejects new members, and only the user can repair
+/// or remove that voter. A voter is not down if its peers can still reach it.
 fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =

@@ -17,7 +17,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Restarts the pod that blocks the creation of a member's pod, if any.
 pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Action> {
     blocking_pod_action(cluster.observed, &cluster.members.keys().copied().collect())
 }

@@ -17,15 +17,15 @@ use crate::{
 
 /// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
 const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
-/// A container that is still down this long after its exit is in back-off.
+/// A container that has not restarted this long after its exit is assumed to be in the kubelet's restart back-off.
 const BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
-/// A scheduled pod without an IP address at this age may be in the kubelet's volume back-off. Creation times have
-/// one-second resolution.
+/// The age at which a scheduled pod without an IP address is assumed to be in the kubelet's volume back-off. It allows
+/// for the one-second resolution of creation times.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(2);
 /// Exit codes of a process killed by SIGKILL or SIGTERM.
 const KILLED_EXIT_CODES: [i32; 2] = [137, 143];
 
-/// Recreates a pod whose killed container is in back-off. The kubelet tracks back-off per pod.
+/// Recreates a pod whose killed container waits in the kubelet's restart back-off. A new pod starts without back-off.
 pub(in crate::plan) fn skip_backoff(
     desired: &Desired,
     observed: &Observed,
@@ -69,8 +69,8 @@ pub(in crate::plan) fn needs_resync(
         && age.is_some_and(|age| age >= RESYNC_DELAY)
 }
 
-/// Whether a container that ran normally was killed and is in back-off. The kubelet reports `CrashLoopBackOff` 10 s or
-/// more late, so this also infers it from the delay: a restart without back-off takes a second.
+/// Whether a container that ran normally was killed and is in restart back-off. The kubelet reports `CrashLoopBackOff`
+/// at least 10 s late, so a restart that takes much longer than the usual second also counts as back-off.
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
     let waits = match &pod.trouble {

@@ -21,7 +21,7 @@ use crate::{
 
 type ConfigFiles = BTreeMap<String, String>;
 
-/// Marks the configuration file of each fenced member that can safely stop.
+/// Adds the fence line, which makes etcd exit, to the configuration file of each fenced member that can safely stop.
 pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFiles) -> ConfigFiles {
     for (ordinal, member) in &cluster.members {
         let name = member_config::file_name(&cluster.desired.identity, *ordinal);
@@ -35,7 +35,8 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
     files
 }
 
-/// Returns `updated`, with a fence if the `live` file has one that the user still requests. Used without quorum.
+/// Returns the `updated` configuration file, keeping the fence line of the `live` file if the user still fences the
+/// member. Used while the cluster has no quorum.
 pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,
@@ -73,7 +74,6 @@ pub(in crate::plan) fn stop_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
-/// Finds the member that an annotation entry names, or returns why it cannot be fenced.
 fn find_fenceable<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Member), String> {
     let (ordinal, id) = parse_fence_entry(cluster.desired, name);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
@@ -87,8 +87,8 @@ fn find_fenceable<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Mem
     check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))
 }
 
-/// Returns the reason for waiting while a member is fenced. Removing it would delete its volume, and etcd rejects new
-/// members while one is down.
+/// Returns a reason to postpone scaling while a member is fenced (stopped by annotation). Removing that member would
+/// delete its volume, and etcd rejects new members while a voter is down.
 pub(in crate::plan) fn wait_while_fenced(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut members = cluster.members.iter();
@@ -110,7 +110,6 @@ pub(in crate::plan) fn restart_unfenced(desired: &Desired, observed: &Observed) 
     restart::restart_pod_action(observed, *ordinal, RestartReason::Released)
 }
 
-/// Whether any member is fenced, according to the configuration files and the annotation.
 pub(in crate::plan) fn is_any_fenced(desired: &Desired, observed: &Observed) -> bool {
     let files = observed.config.iter().flatten();
     files.into_iter().any(|(_, file)| member_config::is_fenced(file)) && !desired.fenced.is_empty()
@@ -141,7 +140,6 @@ fn has_exited_fenced(pod: &PodView) -> bool {
     !pod.running && data_loss::last_exit_cause(pod) == Some(ExitCause::Fenced)
 }
 
-/// Whether the member's configuration file is marked as fenced.
 pub(in crate::plan) fn is_config_fenced(
     desired: &Desired,
     observed: &Observed,
@@ -157,11 +155,11 @@ fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
     names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
 }
 
-/// Raft never assigns this ID, so an entry with a malformed ID matches no member.
+/// Stands in for a malformed member ID in the `fenced` annotation. Raft never assigns it, so it matches no member.
 const INVALID_MEMBER_ID: u64 = 0;
 
-/// Parses an annotation entry into an ordinal and a member ID: `demo-1` or `1`, optionally followed by `/ID` to exclude
-/// a later replacement.
+/// Parses an entry of the `fenced` annotation into an ordinal and a member ID. The entry is `demo-1` or `1`, optionally
+/// followed by `/ID` so that it does not match a later member with that ordinal.
 fn parse_fence_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
     let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());

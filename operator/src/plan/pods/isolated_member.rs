@@ -28,7 +28,6 @@ fn isolation_timeout(desired: &Desired) -> SignedDuration {
         .max(SignedDuration::from_millis(desired.options.effective_election_ms().saturating_mul(4)))
 }
 
-/// Restarts a voter that is isolated while the rest of the cluster has quorum.
 pub(in crate::plan) fn restart_isolated_voter(
     cluster: &Cluster<'_>,
     now: Timestamp,
@@ -40,7 +39,7 @@ pub(in crate::plan) fn restart_isolated_voter(
 }
 
 /// Restarts one isolated voter when a majority is running but has no leader. One restart may be enough, because the
-/// member reconnects to all peers, so no voter is restarted until every pod has run for the isolation timeout.
+/// member reconnects to all peers. The rule therefore waits until every pod has run for the isolation timeout.
 pub(in crate::plan) fn restart_without_quorum(
     desired: &Desired,
     observed: &Observed,

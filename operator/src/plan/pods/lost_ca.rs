@@ -11,7 +11,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Whether a member trusts only CAs whose keys are gone, so that it rejects every new client.
 pub(in crate::plan) fn has_member_with_lost_ca(observed: &Observed) -> bool {
     observed.pods.values().any(|pod| trusts_only_lost_cas(observed, pod))
 }
@@ -30,7 +29,6 @@ fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
         .collect()
 }
 
-/// Restarts the next member that trusts only lost CAs.
 pub(in crate::plan) fn restart_next_member(
     desired: &Desired,
     observed: &Observed,

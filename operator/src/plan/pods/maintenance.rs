@@ -11,10 +11,8 @@ use crate::{
     validate::Desired,
 };
 
-/// How long a maintenance approval stays valid.
 const APPROVAL_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
-/// Whether the maintenance window is closed, so that healthy members must not be disrupted.
 pub(crate) fn is_window_closed(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     effective_window_state(desired, observed, now) != WindowState::Open
 }

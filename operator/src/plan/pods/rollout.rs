@@ -68,15 +68,15 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     }
 }
 
-/// Whether the member's PVC was deleted and does not hold its data. The executor refuses to restart such a pod, so planning
-/// the restart would starve the rule that replaces the member.
+/// Whether the member's PVC was deleted and does not hold its data. The executor refuses to restart such a pod, so
+/// planning the restart again and again would keep the rule that replaces the member from running.
 fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
         && !deleted_claim::loses_data_with_pod(desired, observed, ordinal)
 }
 
-/// Whether recreating `pod` would change anything. While the StatefulSet keeps its template, that is true only if the
-/// pod's template or configuration is outdated, or if the user requested a restart.
+/// Whether recreating `pod` would change anything. While spec edits are held back from the StatefulSet, it would only
+/// if the pod's template or configuration is outdated, or if the user requested a restart.
 fn would_restart_help(
     desired: &Desired,
     observed: &Observed,
@@ -89,7 +89,7 @@ fn would_restart_help(
         || !effective_spec::keeps_template(desired, observed, now)
 }
 
-/// Restarts a broken member from the StatefulSet's template, even if spec edits are still held back from it.
+/// Restarts a broken member. If spec edits are held back, the new pod uses the StatefulSet's current template.
 fn restart_with_effective_template(
     desired: &Desired,
     observed: &Observed,
@@ -188,8 +188,8 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
-/// Returns what a rollout waits for, if anything: either other clusters are ahead in the queue for a new operator
-/// release, or external members block a change of the etcd version.
+/// Returns why a rollout cannot start yet: other clusters are ahead in the queue for a new operator release, or
+/// external members block a change of the etcd version.
 fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
@@ -198,7 +198,6 @@ fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     ahead.or_else(|| external_members::version_change_blocker(cluster))
 }
 
-/// Whether a newer operator release rendered the StatefulSet's pod template.
 pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
     let set = observed.stateful_set.as_ref();
     set.is_some_and(|set| set.rendering > RENDERING_VERSION)
@@ -217,7 +216,6 @@ fn is_rejoining(observed: &Observed, member: &Member, pod: &PodView, now: Timest
     sees_leader && !pod.withdrawn.is_some_and(long)
 }
 
-/// Whether the pod is not ready and the cluster has been unavailable for at least `BROKEN_MEMBER_TIMEOUT`.
 fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
     !ready
@@ -225,8 +223,8 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
             .is_some_and(|since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT)
 }
 
-/// Returns what a rollout waits for if all members run a later minor version than the spec, so a restarted one would
-/// fail. Validation can miss this, because it uses the status, which may predate the last member's upgrade.
+/// Returns why a rollout must wait if all members run a later minor version than the spec: a restarted member would
+/// fail to start. Validation can miss this, because the status it reads may predate the last member's upgrade.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -248,8 +246,8 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
     ))
 }
 
-/// Returns what a minor upgrade waits for if Kubernetes rejects the operator's writes. The operator must be able to
-/// record the new etcd version on the PVCs, because a cluster that adopts them relies on that record.
+/// Returns why a minor upgrade must wait if Kubernetes rejects the operator's writes. The operator must be able to
+/// record the new etcd version on the PVCs, because a cluster that later adopts them relies on that record.
 fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();

@@ -10,7 +10,6 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
     !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked)
 }
 
-/// Whether `pod` has another template than the one from which the StatefulSet controller would recreate it now.
 pub(in crate::plan) fn differs_from_synced_template(observed: &Observed, pod: &PodView) -> bool {
     let set = synced_stateful_set(observed);
     set.is_some_and(|set| set.template != pod.template)

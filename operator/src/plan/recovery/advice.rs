@@ -70,7 +70,6 @@ pub(in crate::plan) fn quorum_loss_advice(
     advice
 }
 
-/// The advice for a survivor whose PVC was deleted, so that it cannot be restarted with its data.
 pub(in crate::plan) fn deleted_claim_advice(
     desired: &Desired,
     observed: &Observed,
@@ -134,7 +133,8 @@ fn prepend_external_removal(
     advice
 }
 
-/// The advice while an external member answers. A recovery beside it could end in a split brain.
+/// Returns the advice for a cluster without quorum in which an external voter still responds. A recovery while that
+/// voter runs could cause a split brain.
 fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
     let is_our_voter = |report: &&MemberReport| {
         !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
@@ -299,7 +299,6 @@ fn advice_with_survivor(
     Advice { message, approvals: vec![recovery] }
 }
 
-/// Returns the highest revision that the backup store is known to have.
 fn backed_up_revision(observed: &Observed) -> Option<i64> {
     RestorableRevisions::from_copies(backup_store_revisions(observed)).highest_in_store()
 }
@@ -325,7 +324,6 @@ fn is_archived_revision_known(observed: &Observed) -> bool {
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
 
-/// Returns the `restore` annotation that restores the latest state, if the cluster has a backup.
 fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approval> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
@@ -333,8 +331,8 @@ fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approva
     Some(current_outage_request(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
 }
 
-/// Returns a `restore` annotation for `target` that is valid only during the current outage. A user who applies it late
-/// therefore cannot roll back a cluster that serves again.
+/// Returns a `restore` annotation for `target` that is valid only during the current outage. If the user applies it
+/// after the cluster has recovered, it rolls nothing back.
 fn current_outage_request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }

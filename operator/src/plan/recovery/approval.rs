@@ -49,8 +49,8 @@ pub(crate) fn is_approval_expired(desired: &Desired, observed: &Observed, now: T
         && desired.recovery_token == expected_approval(&observed.status)
 }
 
-/// Whether this is a later outage than the one in the status. That is so if the commit index has passed
-/// `status.lostAtIndex`, because nothing commits without quorum.
+/// Whether quorum returned and was lost again since the status recorded the outage. A commit index beyond
+/// `status.lostAtIndex` proves that, because nothing commits without quorum.
 pub(in crate::plan) fn is_new_outage(observed: &Observed) -> bool {
     let before = observed.status.lost_at_index;
     before.is_some_and(|before| highest_commit_index(observed).is_some_and(|last| last > before))

@@ -51,7 +51,7 @@ pub struct Survivor {
 pub(in crate::plan) struct LearnerCopy {
     pub(in crate::plan) ordinal: u32,
     pub(in crate::plan) id: u64,
-    /// Unknown while the learner does not run.
+    /// The learner's revision, or `None` while the learner is not running.
     pub(in crate::plan) revision: Option<i64>,
 }
 
@@ -130,7 +130,6 @@ impl QuorumLoss {
         }
     }
 
-    /// Whether so many voters have lost their data that quorum can never return.
     pub(in crate::plan) fn is_permanent(&self) -> bool {
         self.voters > 0 && self.voters - self.lost.len() < quorum(self.voters)
     }

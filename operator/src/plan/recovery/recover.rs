@@ -40,11 +40,11 @@ use crate::{
     validate::Desired,
 };
 
-/// A survivor that has run this long without a leader was started without `force-new-cluster`. With the flag, it leads
-/// within two seconds.
+/// If the surviving member has no leader after running this long, it was started without `force-new-cluster`. With that
+/// flag, it becomes leader within two seconds.
 const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// If a survivor runs this long without serving, it started before `force-new-cluster` was in its configuration.
+/// If the surviving member does not serve after running this long, it was started without `force-new-cluster`.
 const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
@@ -112,8 +112,8 @@ pub(in crate::plan) fn plan(
     }
 }
 
-/// Continues a recovery whose survivor is configured with `force-new-cluster`. Returns `None` if no member is
-/// configured that way, or if the survivor has lost its data and the status has used up the approval.
+/// Continues a recovery whose surviving member is configured with `force-new-cluster`. Returns `None` if there is no
+/// such member, or if it has lost its data and the status already marks the approval as used.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = configured_survivor(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
@@ -165,7 +165,6 @@ fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
     files.find_map(|file| member_config::previous_pod_uid(file))
 }
 
-/// Restarts the survivor if its process was started without `force-new-cluster`.
 fn restart_with_force_flag(
     observed: &Observed,
     ordinal: u32,
@@ -250,8 +249,8 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     }
 }
 
-/// Makes the kubelet refresh the configuration file of a survivor whose pod cannot be restarted. The old file has
-/// `force-new-cluster`, so a container crash would remove the members that have joined since the recovery.
+/// Makes the kubelet refresh the surviving member's configuration file if its pod cannot be restarted. The mounted file
+/// still has `force-new-cluster`, so a container crash would remove the members that have joined since the recovery.
 pub(in crate::plan) fn refresh_survivor_config(
     desired: &Desired,
     observed: &Observed,

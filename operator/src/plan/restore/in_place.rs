@@ -99,7 +99,7 @@ pub(in crate::plan) fn plan(
     }))
 }
 
-/// Whether the configuration names the restored member, and that member does not serve.
+/// Whether member 0 is already configured as the restored member, but does not serve yet.
 fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
     lost_data::configured_restore_ids(desired, observed).is_some()
         && !observed.membership.is_quorum_confirmed()
@@ -114,8 +114,8 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     Plan { config, replicas: Some(0), ..restore::restoring_plan(None, None, false) }
 }
 
-/// Returns the precondition to confirm before a serving cluster stops for a restore. The caches may not show a deleted
-/// PVC yet.
+/// Returns the precondition that no PVC is being deleted, if `plan` stops a serving cluster for a restore. The executor
+/// must confirm it, because the caches may not show a deletion yet.
 pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
@@ -124,10 +124,8 @@ pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<P
 /// Pods that take longer than this to stop are reported as a fault.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-/// Advice appended when the restored member fails to start.
 const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
 
-/// Appends to a fault message how to abort the restore and restart the old cluster.
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
         problem.push_str("; to have the cluster start as it was, remove the annotation ");
@@ -150,7 +148,8 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
     })
 }
 
-/// Returns the source of the restore if the members may be stopped: the pre-restore backup is done and nothing blocks.
+/// Returns the source of an in-place restore that may stop the members now: the pre-restore backup is done, and nothing
+/// else blocks the restore.
 pub(in crate::plan) fn ready_restore_source<'a>(
     desired: &Desired,
     observed: &'a Observed,
@@ -163,8 +162,8 @@ pub(in crate::plan) fn ready_restore_source<'a>(
     (is_for_this && may).then_some(source)
 }
 
-/// Returns why the restore cannot proceed, if anything blocks it. Some checks apply only while members run: once the
-/// members have stopped, failing those checks would only start them again, which would not help.
+/// Returns why the restore cannot proceed, if anything blocks it. Some checks are skipped once the members have
+/// stopped, because a failure then would only restart the members needlessly.
 fn blocking_reason(
     desired: &Desired,
     observed: &Observed,
@@ -200,11 +199,9 @@ fn blocking_reason(
     restore::check_backup_fits(desired, observed, source).or_else(refused)
 }
 
-/// Advice appended while the pre-restore backup may be running.
 const STOP_WRITES_HINT: &str =
     "; stop all writes: anything written after the snapshot is taken will be lost";
 
-/// Returns why a requested in-place restore has not started yet.
 pub(in crate::plan) fn pending_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     observed.status.cluster_id.as_ref()?;
     let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
@@ -250,8 +247,8 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Describes a pod that must be gone before the restore can proceed. Terminating pods, which may be on a lost node, do
-/// not block it if fewer than a quorum of pods remain. Member 0's pod always does, as its volume receives the backup.
+/// Describes a pod that must be gone before the restore can proceed. Terminating pods, which may be on a lost node, are
+/// ignored if too few pods remain for a quorum. Member 0's pod always counts: its volume receives the backup.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum(voters.count());

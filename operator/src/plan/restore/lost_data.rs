@@ -58,7 +58,7 @@ pub(in crate::plan) fn is_retry_approved(desired: &Desired, observed: &Observed)
     detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_retry_request(observed, pod))
 }
 
-/// Returns the IDs of the restored cluster and its member, if the configuration names that member.
+/// Returns the cluster ID and member ID of the restored cluster, if member 0 is configured with that member ID.
 pub(in crate::plan) fn configured_restore_ids(
     desired: &Desired,
     observed: &Observed,
@@ -104,8 +104,8 @@ fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == retry_request_time(observed, pod)
 }
 
-/// Returns the timestamp that a new restore request must name: the later of the pod's creation and the outage's start.
-/// If the operator's clock is ahead, a request with the creation time would seem to be for an earlier outage.
+/// Returns the timestamp that a request to retry the restore must contain: the pod's creation time, or the outage's
+/// start if that is later. With clock skew, the creation time alone could seem to refer to an earlier outage.
 fn retry_request_time(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -50,8 +50,8 @@ const WAL_BYTES: i128 = 128 << 20;
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Plans the restore onto the first member's volume, then records the cluster ID. The member then starts like a seeded
-/// one.
+/// Plans the restore onto the first member's volume, and then records the cluster ID. After that, the member starts as
+/// in a normal bootstrap.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let view = observed.restore.as_ref();
     let pod = view.and_then(|view| view.pod.as_ref());
@@ -80,8 +80,8 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
 }
 
-/// Records the ID of a new cluster once its PVC has the restored data, before any member starts. If the volume is then
-/// lost while the operator is down, the loss is reported, and no second restore silently drops writes that clients saw.
+/// Records a new cluster's ID once its PVC has the restored data, before any member starts. A later loss of the volume
+/// is then reported. Without the ID, the operator would restore again and silently drop acknowledged writes.
 fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let backup =
         bootstrap::restored_backup(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
@@ -233,7 +233,6 @@ pub(super) fn restored_ids(desired: &Desired, observed: &Observed) -> Option<(u6
     Some(desired.identity.restored_ids(backup, replaces))
 }
 
-/// Returns the plan that starts the first member on the restored data.
 pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan {
     let first = desired.identity.bootstrap_member_id(0);
     let id = restored_ids(desired, observed).map_or(first, |(_, member)| member);

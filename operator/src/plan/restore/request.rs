@@ -27,13 +27,11 @@ const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 /// operator may recommend the request before the status records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
-/// Returns `status.restore` if it refers to the current restore request.
 pub(crate) fn current_request_status(observed: &Observed) -> Option<&RestoreStatus> {
     let request = observed.restore_request.as_ref()?;
     observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(&request.value))
 }
 
-/// Returns the rejection message if the current restore request will never run.
 pub(crate) fn rejection_message(
     desired: &Desired,
     observed: &Observed,
@@ -72,15 +70,14 @@ pub(crate) fn rejection_message(
     ))
 }
 
-/// Finds the rejection in the conditions, for an older CRD that lacks `status.restore`. It lasts only until another
-/// problem replaces that condition.
+/// Finds the rejection of the restore request `value` in the status conditions. This is a fallback for an older CRD
+/// without `status.restore`, and works only until another problem replaces that condition.
 fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == RESTORE_REJECTED);
     rejections.find(|it| it.message.contains(&format!(" {value} "))).map(|it| it.message.clone())
 }
 
-/// When the cluster became unavailable, according to the status.
 pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
     let mut conditions = observed.status.conditions.iter();
     conditions

@@ -2,12 +2,10 @@
 
 use crate::{api::version::EtcdVersion, observe::Observed};
 
-/// Returns the target version of the downgrade that is enabled in etcd, if any.
 pub(in crate::plan) fn downgrade_target(observed: &Observed) -> Option<EtcdVersion> {
     observed.databases.values().find_map(|database| database.back_to)
 }
 
-/// Describes the condition that a downgrade to `to` waits for.
 pub(in crate::plan) fn describe_downgrade_wait(to: EtcdVersion) -> String {
     format!("every database has the format of {}.{}", to.major, to.minor)
 }

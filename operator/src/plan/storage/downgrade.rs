@@ -62,9 +62,9 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     })
 }
 
-/// Whether all databases are converted, so that members may restart on the earlier release. Every member must respond
-/// until the pod template has that release. After that, a silent member, or a lost quorum with one or two members, is
-/// taken for a restart.
+/// Whether all databases are converted, so that members may restart on the earlier release. Until the pod template has
+/// that release, every member must respond. After that, an unresponsive member (or a lost quorum, with one or two
+/// members) is assumed to be restarting.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {

@@ -13,7 +13,6 @@ use crate::{
     validate::Desired,
 };
 
-/// Returns the action that resizes the next PVC to the size in the spec.
 pub(in crate::plan) fn expand_next_volume(
     desired: &Desired,
     observed: &Observed,
@@ -37,7 +36,6 @@ pub(in crate::plan) fn expand_next_volume(
     })
 }
 
-/// Whether any bound volume is still smaller than the size in the spec.
 pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
     let is_small = |size: &Quantity| quantity::is_less(size, &desired.storage_size);
     let mut claims = observed.claims.values().filter(|claim| claim.bound);
