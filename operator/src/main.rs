@@ -250,7 +250,6 @@ async fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     }
 }
 
-/// The file in which Kubernetes tells a pod its namespace.
 const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 
 /// Returns the image of the operator's own pod, or `None` when not running in a pod.
@@ -335,7 +334,6 @@ fn resolve_cluster_domain(named: Option<String>) -> String {
     domain.unwrap_or(DEFAULT_DOMAIN).to_owned()
 }
 
-/// Completes on Ctrl-C or SIGTERM.
 async fn shutdown_signal() {
     let interrupt = tokio::signal::ctrl_c();
     let terminate = async {

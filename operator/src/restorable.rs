@@ -1,11 +1,11 @@
 //! Which revisions of a cluster can be restored, from its backups, its continuous backup and its surviving volumes.
 //!
-//! Restores, recovery advice and retention all use this one view. Revisions are comparable only within one history: a quorum
-//! recovery may give the same revision to another write.
+//! Restores, recovery advice and retention all use this module. Revisions from before and after a quorum recovery
+//! cannot be compared, because the recovered cluster may reuse revision numbers for other writes.
 
 use std::ops::RangeInclusive;
 
-/// The available copies of a cluster's data within one history, by etcd revision.
+/// The etcd revisions of all available copies of a cluster's data. No quorum recovery lies between the copies.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DataCopies {
     /// The revisions of full backups whose snapshot is in the store.
@@ -65,7 +65,6 @@ impl RestorableRevisions {
         Self { ranges, known, on_volume: copies.volumes.into_iter().max() }
     }
 
-    /// The highest revision that the store can restore.
     pub(crate) fn highest_in_store(&self) -> Option<i64> {
         self.ranges.last().map(|range| *range.end())
     }

@@ -1,6 +1,7 @@
 //! The `approve` command: lists pending approvals and sets the annotation for one of them.
 //!
-//! Invariant: the command writes only approvals that the status requests, because the status explains their effects.
+//! Invariant: the command writes an approval only if the cluster's status lists it as pending, because the status
+//! explains the approval's effect.
 
 use std::fmt::Write;
 
@@ -15,7 +16,7 @@ use crate::{
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
 };
 
-/// Approvals that cannot lose writes. All others need confirmation.
+/// Approval annotations whose action cannot lose writes. For any other approval, the user must confirm first.
 const LOSSLESS_APPROVALS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -89,7 +89,6 @@ async fn wait_for_backup(
     }
 }
 
-/// Whether a watch error is permanent, so that retrying cannot help.
 pub(crate) fn is_permanent_error(failure: &watcher::Error) -> bool {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match failure {

@@ -84,7 +84,7 @@ fn no_cluster_error(failure: &(dyn Error + 'static)) -> PluginError {
     PluginError::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
 }
 
-/// Limits the wait for the response headers, so that watches and forwarded ports stay open.
+/// Awaits the response headers for at most `limit`. The body has no limit, so that watches and port forwards stay open.
 async fn with_timeout<T>(
     limit: Option<Duration>,
     response: impl Future<Output = Result<T, BoxError>>,
@@ -176,7 +176,6 @@ fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
     Ok(read)
 }
 
-/// Returns the named or current context, and its cluster.
 fn selected_context<'a>(
     read: &'a Kubeconfig,
     context: Option<&str>,

@@ -32,7 +32,6 @@ use kube::{
 use operator::{Backend, EtcdCluster, cluster::identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
-/// Label selector for member pods and their related objects.
 const MEMBER_SELECTOR: &str = "app.kubernetes.io/name=etcd";
 
 #[derive(Debug, thiserror::Error)]
@@ -61,12 +60,10 @@ pub enum PluginError {
     Refused(String),
 }
 
-/// Returns a `map_err` closure that wraps a Kubernetes error with the name of the failed operation.
 pub(crate) fn kube_error(what: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
     move |source| PluginError::Kubernetes { what: what.into(), source }
 }
 
-/// Returns a `map_err` closure that wraps a local I/O error with the name of the failed operation.
 pub(crate) fn io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> PluginError {
     move |source| PluginError::Here { what: what.into(), source }
 }
@@ -175,8 +172,8 @@ pub(crate) async fn annotate_if_unchanged(
     }
 }
 
-/// Returns patch parameters with the plugin's field manager. Its name must not start with `kubectl`, because Flux
-/// removes such managers' fields.
+/// Returns patch parameters with the plugin's field manager. The manager's name must not start with `kubectl`, because
+/// Flux removes the fields that managers with that prefix own.
 pub(crate) fn plugin_patch_params() -> PatchParams {
     PatchParams { field_manager: Some("etcd-plugin".to_owned()), ..PatchParams::default() }
 }

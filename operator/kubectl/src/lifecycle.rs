@@ -94,7 +94,6 @@ fn new_fence_annotation(
     Ok((member, fenced.join(",")))
 }
 
-/// Returns a message suffix saying that the action is deferred, if the cluster is paused.
 fn note_if_paused(cluster: &EtcdCluster) -> &'static str {
     if cluster.is_paused() { ", once the cluster is resumed" } else { "" }
 }

@@ -44,7 +44,6 @@ fn member_row(member: &MemberStatus, node: Option<&String>) -> [String; 8] {
     ]
 }
 
-/// Formats a byte count in whole KiB or MiB.
 fn format_size(bytes: i64) -> String {
     let (kib, mib) = (bytes >> 10, bytes >> 20);
     if mib == 0 { format!("{kib} KiB") } else { format!("{mib} MiB") }

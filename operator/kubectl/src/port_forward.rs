@@ -69,7 +69,7 @@ impl PortForwarder {
         self.connect_to_pod(pod, port).await
     }
 
-    /// Lists the running member pods by IP address. A terminated pod may still report an address that has been reused.
+    /// Lists the running member pods by IP address. Skips terminated pods, whose address may now belong to another pod.
     async fn list_pods_by_ip(&self) -> io::Result<BTreeMap<String, String>> {
         let members = ListParams::default().labels(MEMBER_SELECTOR);
         let pods = self.pods.list(&members).await;

@@ -39,7 +39,6 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
     Ok(text)
 }
 
-/// The text that stands in for a part of the report that cannot be read.
 fn format_read_error(error: &kube::Error) -> String {
     format!("failed to read: {}\n", error_chain(error))
 }

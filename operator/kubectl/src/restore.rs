@@ -1,6 +1,7 @@
 //! The `restore` command: validates the target, then asks the operator to replace the cluster's data with a backup.
 //!
-//! Invariant: the annotation contains the current etcd cluster ID, so a request applies only once.
+//! Invariant: the annotation contains the current etcd cluster ID, which a restore changes, so a request applies only
+//! once.
 
 pub(crate) mod request;
 mod verdict;

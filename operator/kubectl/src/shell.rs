@@ -150,7 +150,7 @@ async fn write_tls_files(
     Ok(())
 }
 
-/// Whether the members' server certificate is valid for 127.0.0.1. A user-supplied certificate may not be.
+/// Whether the members' server certificate is valid for 127.0.0.1, which a user-supplied certificate may omit.
 async fn certificate_covers_loopback(session: &Session, name: &str) -> bool {
     let secrets = session.api::<Secret>();
     let Ok(secret) = secrets.get(&format!("{name}-tls")).await else { return true };

@@ -18,7 +18,7 @@ use serde_json::json;
 pub use crate::compat::status::*;
 use crate::{PluginError, Session, manual, members};
 
-/// Maximum number of warning events to show. Further ones tend to be repeats.
+/// Maximum number of warning events to show. Older events usually repeat the recent ones.
 const MAX_WARNING_EVENTS: usize = 5;
 
 /// Returns the conditions that need attention, most severe first and without duplicate messages.
@@ -134,7 +134,7 @@ pub(crate) fn format_age(time: SignedDuration) -> String {
     text
 }
 
-/// Queries the members with [`explain`]. If that fails, for example for lack of permissions, shows the status instead.
+/// Describes the members' live state with [`explain`]. If that fails (missing permissions, say), uses `status.members`.
 async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
@@ -153,14 +153,13 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     }
 }
 
-/// Returns the first running member's error if none responds. The fault may lie in the port forward, not the members.
+/// Returns the error of the first running member if no running member responds, which suggests a port-forward failure.
 fn unreachable_reason(explanation: &Explanation) -> Option<&str> {
     let mut running = explanation.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();
     running.all(|it| it.says.starts_with("unknown")).then_some(first)
 }
 
-/// Formats the most recent warning events for the cluster, its pods and its PVCs.
 async fn format_warning_events(session: &Session, name: &str) -> String {
     let events = session.api::<Event>();
     let Ok(list) = events.list(&ListParams::default().fields("type=Warning")).await else {

@@ -1,6 +1,5 @@
 //! Formats tables in the style of kubectl.
 
-/// Formats a table with three spaces between columns and no trailing whitespace.
 pub(crate) fn format_table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = head.map(|name| name.chars().count());
     for row in rows {

@@ -1,6 +1,6 @@
 //! Emits a log line and a Kubernetes event for each completed action and each state change of a cluster.
 //!
-//! Callers pass only what is new. A failure to publish an event never blocks the reconcile.
+//! Callers pass only unreported changes. A failure to publish an event never blocks the reconcile.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{

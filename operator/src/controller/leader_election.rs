@@ -35,7 +35,7 @@ use crate::{
 pub const LEASE_DURATION: Duration = Duration::from_secs(5);
 /// Interval between renewals. These 30 writes a minute are an idle operator's only writes.
 pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
-/// The leader stops acting if it cannot renew for this long, one second before another operator may take over.
+/// Time without a successful renewal after which the leader stops acting: one second less than [`LEASE_DURATION`].
 pub const RENEW_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for one Lease request; short enough to allow a retry after a hung connection.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,7 +49,6 @@ struct LeaseTimings {
     request: Duration,
 }
 
-/// Timings for a responsive API server.
 const DEFAULT_LEASE_TIMINGS: LeaseTimings = LeaseTimings {
     duration: LEASE_DURATION,
     renew_every: RENEW_INTERVAL,
@@ -57,7 +56,7 @@ const DEFAULT_LEASE_TIMINGS: LeaseTimings = LeaseTimings {
     request: REQUEST_TIMEOUT,
 };
 
-/// Timings for a slow API server, on which the fast timings would never elect a leader. Close to client-go's defaults.
+/// Lease timings for a slow API server, where the default timings would never elect a leader. Similar to client-go's.
 const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     duration: Duration::from_secs(20),
     renew_every: Duration::from_secs(5),
@@ -65,7 +64,7 @@ const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     request: Duration::from_secs(5),
 };
 
-/// A response that takes this long selects [`SLOW_API_TIMINGS`]. One that takes at most a quarter selects the fast timings.
+/// Response time at which the elector switches to [`SLOW_API_TIMINGS`]. It switches back at a quarter of this time.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -84,21 +83,18 @@ pub struct LeaderElectionConfig {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeadershipLost {
-    /// `why` is the error of the last attempt.
+    /// The Lease could not be renewed in time. `why` is the error of the last attempt.
     #[error("the lease could not be renewed for {within:?}: {why}")]
     NotRenewed { within: Duration, why: String },
-    /// Another operator holds the Lease.
     #[error("the lease was taken by {by}")]
     Taken { by: String },
 }
 
-/// Acquires, renews and releases the leader election Lease.
 pub(crate) struct LeaderElector {
     api: Api<Object>,
     config: LeaderElectionConfig,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-    /// Whether recent responses of the API server were slow.
     is_slow: AtomicBool,
 }
 
@@ -183,7 +179,6 @@ impl LeaderElector {
         }
     }
 
-    /// Renews the Lease until leadership is lost, and returns the reason.
     pub(crate) async fn renew_until_lost(&self, held: &mut HeldLease) -> LeadershipLost {
         loop {
             let until = *held.until.borrow();

@@ -74,8 +74,8 @@ pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub domain: String,
-    /// The maximum interval between reconciles of a healthy cluster. If quorum is lost without a Kubernetes event, as
-    /// when processes freeze, the next reconcile detects the loss: within 15 s, including timeouts.
+    /// The maximum interval between reconciles of a healthy cluster. It bounds the time to detect a quorum loss that
+    /// causes no Kubernetes event, such as frozen etcd processes: by default 15 s, including timeouts.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,
@@ -145,7 +145,7 @@ struct ReconcileContext {
     filled: CachesSynced,
     connections: ConnectionPool,
     memory: ReconcileMemory,
-    /// Checked before each change to etcd. The Kubernetes client checks the Lease itself.
+    /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
     lease: LeaseGuard,
     /// Tracks whether the installed CRD is older than this operator; see [`status_patch`].
     old_crd: CrdCompatibility,
@@ -160,8 +160,7 @@ const MAX_CONCURRENT_RECONCILES: u16 = 64;
 /// next leader is waiting.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Delay after a failed reconcile, to protect the API server. Unlike a requeue delay, a watch event cannot cut it
-/// short.
+/// Minimum delay after a failed reconcile, to protect the API server. It applies even if a watch event arrives.
 const MIN_ERROR_DELAY: Duration = Duration::from_millis(100);
 
 /// Initial delay between startup checks. It doubles up to `MAX_STARTUP_RETRY_DELAY`.

@@ -25,10 +25,9 @@ use crate::{
     validate::{InvalidSpec, LastValidSpec, resolve_valid_spec},
 };
 
-/// The maximum number of rounds in one reconcile before it yields to other clusters.
+/// After this many observe-plan-execute rounds, a reconcile ends so that other clusters get their turn.
 const MAX_ROUNDS_PER_RECONCILE: usize = 16;
 
-/// Interval between observations of a cluster that may be electing a leader.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Requeue interval while a new cluster waits for its certificate from cert-manager.

@@ -17,7 +17,6 @@ use crate::{
 /// Minimum interval between status writes that change only message text. Debounces bursts of pod updates.
 pub(super) const MIN_STATUS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Specifies when the next reconcile round runs.
 pub(super) enum NextRound {
     Now,
     AfterElection,
@@ -34,9 +33,8 @@ pub(super) struct ReconcileState {
     pub(super) written: EtcdClusterStatus,
     /// Pods read from the API server, for the next round to use if the cache was stale.
     pub(super) pods: Option<BTreeMap<u32, PodView>>,
-    /// The last action of this reconcile.
     pub(super) done: Option<Action>,
-    /// When this reconcile began to get no response from a quorum. `None` while a quorum responds.
+    /// The time at which this reconcile first found no quorum. `None` while a quorum responds.
     pub(super) silent_since: Option<Instant>,
     /// Whether a status write that changes only message text has been deferred.
     pub(super) status_is_due: bool,
@@ -64,7 +62,6 @@ pub(super) struct ReconcileRound<'a> {
     pub(super) certificates: &'a Certificates,
     /// Whether the reconciled EtcdCluster matches the API server's current version. Set on the first check.
     pub(super) latest: &'a OnceCell<bool>,
-    /// State carried over from earlier rounds, and updated by this one.
     pub(super) progress: &'a mut ReconcileState,
 }
 

@@ -1,7 +1,7 @@
 //! Chooses when the next reconcile round runs: immediately, after a leader election, or after a backoff.
 //!
-//! Invariants: no wait uses a fixed tick. Delays grow with the length of the wait, and any change in Kubernetes ends
-//! them.
+//! Invariants: the operator does not poll at a fixed rate. The longer a cluster has been waiting, the longer the delay.
+//! Any change in Kubernetes ends the delay early.
 
 use std::time::Duration;
 
@@ -90,8 +90,8 @@ impl ReconcileRound<'_> {
         NextRound::In(settled.unwrap_or_default().max(pause))
     }
 
-    /// Whether the missing quorum may be only a leader election, so that no outage is reported yet. True during
-    /// [`ELECTION_GRACE_PERIOD`], and always for the first observation, because the operator may have been paused.
+    /// Whether a missing quorum may be just a leader election, in which case no outage is reported yet. This holds
+    /// during [`ELECTION_GRACE_PERIOD`], and for the first observation, in case the operator was suspended.
     pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
@@ -111,7 +111,6 @@ impl ReconcileRound<'_> {
 /// `server.go`).
 const MIN_VOTER_UPTIME: SignedDuration = SignedDuration::from_secs(5);
 
-/// Returns the time until the newest voter's pod has been running for `MIN_VOTER_UPTIME`.
 fn time_until_min_voter_uptime(observed: &Observed, now: Timestamp) -> Duration {
     let voters = observed.responding_voters().into_iter();
     let youngest = voters.filter_map(|(pod, _)| pod.started).max();

@@ -73,7 +73,7 @@ impl ReconcileRound<'_> {
         Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
 
-    /// Audits the plan, then runs its tasks. The audit shares no code with the planner, so a plan that fails it is unsafe.
+    /// Runs the safety audit, which is independent of the planner, and then runs the plan's tasks if the audit passes.
     async fn audit_and_run_tasks(
         &self,
         plan: &Plan,

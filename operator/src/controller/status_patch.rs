@@ -90,7 +90,6 @@ pub(super) fn fit_to_installed_crd(
     }
 }
 
-/// Text in the API server's error for a field that is not in the schema.
 pub(super) const UNKNOWN_FIELD_TEXT: &str = "field not declared in schema";
 
 pub(super) async fn apply_status(

@@ -13,8 +13,8 @@ use super::{
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
 impl ReconcileRound<'_> {
-    /// Returns `true` if this reconcile started from a stale status, as after a restart against a lagging API server.
-    /// It then adopts the current status and lists the pods from the API server, because the pod cache is stale too.
+    /// Returns `true` if this reconcile started from a stale status, as after an operator restart with a lagging API
+    /// server. In that case, switches to the current status and relists the pods, because the pod cache is stale too.
     pub(super) async fn reload_status_if_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.recent_live_status(self.cluster);

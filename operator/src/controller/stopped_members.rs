@@ -27,17 +27,16 @@ use crate::{
     validate::cluster_identity,
 };
 
-/// Delay before each check. It gives a reconcile that is not blocked the time to report the change first.
+/// Delay before the status is compared with the pods, so that a running reconcile can report the change first.
 const POD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// Time that a majority must be down before quorum loss is reported. A crashed container restarts in less time, and
 /// until then clients wait instead of failing.
 const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
-/// Timeout for publishing the events of one status change.
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Checks every cluster whose pods change. The checks run concurrently, so a blocked request delays no other cluster.
+/// Updates the status of each cluster whose pods change, concurrently, so that one blocked request delays no others.
 pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
     mut touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,

@@ -45,7 +45,7 @@ const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 type WatchStream<K> = BoxStream<'static, Result<K, watcher::Error>>;
 
-/// The metadata of an object that changed. Its content is in the caches.
+/// The metadata of a changed object, which is enough to trigger a reconcile. The full object is in its cache.
 pub(super) type ChangedObject = PartialObjectMeta<EtcdCluster>;
 
 /// The watch streams and caches of the cluster controller. A watch starts when its stream is polled.
@@ -58,7 +58,6 @@ pub(super) struct Watches {
     pub(super) touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
 }
 
-/// The watch streams and caches of the EtcdBackup controller.
 pub(super) struct BackupWatches {
     pub(super) backups: WatchStream<EtcdBackup>,
     pub(super) store: Store<EtcdBackup>,
@@ -187,7 +186,7 @@ fn trim_finished_backup(backup: &mut EtcdBackup) {
     }
 }
 
-/// If `clusterRef` is invalid, replaces it with the cluster named in the status, so that the user keeps its access.
+/// If an EtcdUser's `clusterRef` is empty, fills it from `status.cluster`, so that the user keeps its access.
 fn fill_empty_cluster_ref(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())
@@ -305,7 +304,7 @@ where
     }
 }
 
-/// Reduces a pod's spec to its node name and its containers' names and images. The template hash covers the rest.
+/// Reduces a pod's spec to its node name and container names and images. The template hash reveals other changes.
 fn trim_pod_spec(pod: &mut Pod) {
     let spec = pod.spec.take().unwrap_or_default();
     let trim = |it: Container| Container { name: it.name, image: it.image, ..Container::default() };
@@ -319,7 +318,6 @@ fn trim_pod_spec(pod: &mut Pod) {
 #[derive(Default)]
 struct WatchBackoff(DefaultBackoff);
 
-/// The maximum delay before a failed watch is restarted.
 const MAX_WATCH_BACKOFF: Duration = Duration::from_secs(8);
 
 impl Iterator for WatchBackoff {
@@ -351,8 +349,8 @@ fn to_changed_object(metadata: ObjectMeta) -> ChangedObject {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
-/// Logs a watch's errors and hides them from the controller. Each watch backs off by itself. The controller would also
-/// pause all watches after every error, which adds up to minutes when the API server restarts.
+/// Logs a watch's errors and drops them, because each watch has its own backoff. If the controller saw the errors, it
+/// would pause all watches after each one, which adds up to minutes when the API server restarts.
 fn drop_watch_errors<K: Send + 'static>(
     stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
 ) -> impl Stream<Item = Result<K, watcher::Error>> + Send + 'static {

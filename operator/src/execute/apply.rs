@@ -48,9 +48,7 @@ use crate::{
 /// Where the member list in the applied objects comes from: etcd's membership or, if the membership is unknown, the
 /// last written ConfigMap.
 struct MembershipSource<'a> {
-    /// Whether the membership was read from etcd.
     is_from_etcd: bool,
-    /// The members' ConfigMap, from the cache.
     config: Option<&'a ConfigMap>,
     /// Objects with a conflicting name that the cluster does not own. They are never written.
     unowned: &'a [UnownedObject],
@@ -61,13 +59,11 @@ struct MembershipSource<'a> {
 /// Fragment of the API server's error for an apply whose target was deleted or replaced.
 const UID_MISMATCH_MESSAGE: &str = "uid mismatch";
 
-/// Returns the live StatefulSet's volume claim template, which is immutable.
 fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
     let spec = live.stateful_set.as_ref()?.spec.as_ref()?;
     spec.volume_claim_templates.as_ref()?.first()
 }
 
-/// Whether a PVC records that its member has TLS peer URLs.
 fn has_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     let data = claim.annotations().get(MEMBER_ANNOTATION);
     data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
@@ -220,8 +216,8 @@ impl Executor<'_> {
 
     /// Whether the member list is current: it came from etcd, or the cached ConfigMap matches the API server's.
     ///
-    /// A stale cache may show a cluster that is not yet bootstrapped, so a member that lost its data could bootstrap an
-    /// empty one. It may also show removed members, and pods would be created for them.
+    /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
+    /// empty cluster. It may also list removed members, which would then get pods again.
     async fn is_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
         if basis.is_from_etcd {
             return Ok(true);
@@ -321,8 +317,8 @@ impl Executor<'_> {
         sizes.fold(&self.desired.storage_size, quantity::larger)
     }
 
-    /// Creates the members' missing PVCs before the StatefulSet does, which would make them too small or leave out the
-    /// owner reference. Only current members get a PVC, because any other would look like a removed member's leftover.
+    /// Creates the members' missing PVCs before the StatefulSet controller does, because its PVCs could be too small or
+    /// lack the owner reference. Only current members get one: any other PVC would look like a removed member's.
     async fn create_missing_pvcs(
         &self,
         plan: &Plan,
@@ -363,7 +359,6 @@ impl Executor<'_> {
         self.create_object::<PersistentVolumeClaim>(name, claim).await
     }
 
-    /// Creates an object unless it exists, and returns whether it was created.
     pub(super) async fn create_object<K: Namespaced>(
         &self,
         name: String,

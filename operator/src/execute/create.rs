@@ -31,7 +31,7 @@ pub(crate) async fn create_if_missing<K: Namespaced>(
     }
 }
 
-/// Like [`create_if_missing`], for an object rendered as JSON.
+/// Creates an object from its JSON form unless it exists, and returns whether it was created.
 pub(crate) async fn create_from_json<K: Namespaced>(
     objects: &Api<K>,
     object: Value,
@@ -40,8 +40,8 @@ pub(crate) async fn create_from_json<K: Namespaced>(
     create_if_missing(objects, &object).await
 }
 
-/// Creates an agent pod unless it exists. If the API server rejects the pod, retries without the default CPU and memory
-/// requests, keeping only those that the members' resources (`members`) also set.
+/// Creates a backup, restore or log archiver pod unless it exists. If the API server rejects the pod, retries without
+/// the CPU and memory requests that the operator added by default. Requests that `members` sets are kept.
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,

@@ -18,7 +18,7 @@ use crate::{
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
-/// Defaults that the API server fills in. A default missing from this list only costs an unnecessary dry run.
+/// Field values that the API server fills in by default. An omission here is harmless: it only causes an extra dry run.
 const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
@@ -109,8 +109,8 @@ impl Executor<'_> {
         self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
-    /// Records the manually added `nodeSelector` keys that applying `desired` will remove; an apply replaces the whole
-    /// map. Keys that only `live` has count as manually added if both have the same template hash.
+    /// Records the manually added `nodeSelector` keys that applying `desired` will remove, as an apply replaces the
+    /// whole map. Does nothing if the template hashes differ, because the keys may then be from an old spec.
     pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
@@ -146,7 +146,7 @@ impl Executor<'_> {
     }
 }
 
-/// Whether `has` contains fields or list items that are neither in `desired` nor known defaults.
+/// Whether the JSON value `has` contains fields or list items that are neither in `desired` nor API server defaults.
 fn has_extra_fields(has: &Value, desired: &Value) -> bool {
     match (has, desired) {
         (Value::Object(has), Value::Object(desired)) => {
@@ -168,7 +168,7 @@ fn is_api_server_default(key: &str, value: &Value) -> bool {
     API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
 
-/// Returns `has` without the fields that are not in `usual`, and without the list items whose key is not in `usual`.
+/// Returns the JSON value `has`, reduced to the fields and keyed list items that the reference value `usual` also has.
 fn without_additions(has: &Value, usual: &Value) -> Value {
     match (has, usual) {
         (Value::Object(has), Value::Object(usual)) => {

@@ -64,7 +64,7 @@ pub struct Executor<'a> {
     pub desired: &'a Desired,
     /// Cached result of [`Executor::is_spec_current`].
     pub latest: &'a OnceCell<bool>,
-    /// Checked before each change to etcd. The Kubernetes client checks the lease itself.
+    /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
     pub(crate) lease: &'a LeaseGuard,
     /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
     pub agent_image: Option<&'a str>,
@@ -178,7 +178,8 @@ impl Executor<'_> {
     }
 
     /// Whether this reconcile is working from the latest version of the EtcdCluster's spec. Checked once per reconcile.
-    /// Acting on an older version is the bug that the Sieve paper calls time travel.
+    /// This prevents acting on an outdated spec from a stale cache (a "time travel" bug, in the terms of the Sieve
+    /// paper).
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
@@ -228,7 +229,6 @@ impl Executor<'_> {
         Err(DeferReason::NobodyToAsk(last))
     }
 
-    /// Returns the API for objects of kind `K` in the cluster's namespace.
     pub(crate) fn namespaced_api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), &self.desired.identity.namespace)
     }

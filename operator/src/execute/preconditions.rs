@@ -276,7 +276,6 @@ impl Executor<'_> {
     }
 }
 
-/// Whether the PVC has the UID `seen` and is not being deleted.
 fn is_same_undeleted_pvc(live: &PersistentVolumeClaim, seen: &str) -> bool {
     live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(seen)
 }

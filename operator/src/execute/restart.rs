@@ -19,7 +19,6 @@ use crate::{
     resources::{pod, stateful_set},
 };
 
-/// Minimum interval between resync requests to the StatefulSet controller, in seconds.
 const RESYNC_INTERVAL_SECS: i64 = 30;
 
 /// Fragment of the API server's eviction error when a user's PodDisruptionBudget also selects the pod.

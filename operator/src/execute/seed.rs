@@ -1,4 +1,4 @@
-//! Creates the PVCs and seed pods of a new cluster, and deletes the pods afterwards.
+//! Creates a new cluster's PVCs and the seed pods that initialize their data directories. Later deletes those pods.
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -32,7 +32,8 @@ impl Executor<'_> {
     ) -> Result<(), WriteFailed> {
         match step {
             SeedStep::Create { cluster, ordinals } => {
-                // A stale cache may show a cluster as new that already serves, so the API server confirms that it has no ID.
+                // A stale cache may show a cluster as new that already serves, so the API server confirms that it has
+                // no ID.
                 if self.is_spec_current().await? && self.is_restore_state_current(observed).await? {
                     // In order of their ordinals, so that the scheduler places them as it would place the members.
                     for ordinal in ordinals {

@@ -64,8 +64,8 @@ pub(super) async fn delete_with_grace_period<K: Namespaced>(
     }
 }
 
-/// Applies `status` to the object `name`. Returns `None` if the object no longer exists. Only a `resourceVersion` in
-/// `metadata` protects a newer object of that name: for custom resources, the API server ignores the UID here.
+/// Applies `status` to the object `name`. Returns `None` if the object no longer exists. To protect a recreated object
+/// of the same name, `metadata` needs a `resourceVersion`: the API server ignores the UID in this request.
 pub(crate) async fn write_status<K: Namespaced>(
     objects: &Api<K>,
     name: &str,
@@ -159,7 +159,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Whether this `resourceVersion` of the object is known to be superseded, which means that the cache is stale.
+    /// Whether this `resourceVersion` of the object is known to be outdated, which means that the cache is stale.
     pub(super) fn is_version_stale<K: Namespaced>(&self, name: &str, version: &str) -> bool {
         let object = format!("{} {name}", K::kind(&()));
         self.memory.is_superseded(self.cluster, &object, version)

@@ -1,9 +1,9 @@
 //! Exits quietly when stdout or stderr is a closed pipe, as in `operator crd | head -1`.
 
-/// The exit code that a shell reports for a program that SIGPIPE has ended.
 const SIGPIPE_EXIT_CODE: i32 = 128 + 13;
 
-/// Makes the process exit quietly where `println!` or `eprintln!` would panic on a closed pipe. Call it first in `main`.
+/// Makes the process exit quietly where `println!` or `eprintln!` would panic on a closed pipe. Call it first in
+/// `main`.
 ///
 /// Rust ignores SIGPIPE, and restoring its default action would also end the process when a peer closes a socket. The
 /// closed pipe is recognized by the panic's message, because the standard library reports it in no other way.

@@ -63,7 +63,6 @@ pub async fn install_crds(kube: &Client) -> Result<InstallOutcome, kube::Error> 
 pub struct CrdMonitor {
     names: [String; 3],
     may_install: bool,
-    /// Whether the CRDs have been checked at least once.
     has_checked: bool,
     /// The last warning that was logged, to avoid repeating it.
     last_warning: Option<String>,

@@ -20,7 +20,7 @@ pub async fn trim_periodically() {
     }
 }
 
-/// Does nothing: other allocators release memory automatically or offer no way to request it.
+/// Does nothing without glibc: other allocators release memory automatically or offer no way to request it.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 fn trim_heap() {}
 

@@ -181,7 +181,6 @@ fn quota_used_ratio(desired: &Desired, observed: &Observed) -> Option<f64> {
     Some(largest as f64 / desired.options.quota_bytes() as f64)
 }
 
-/// Whether the condition of this type is `True`. `None` if it is absent.
 fn is_condition_true(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
     status.conditions.iter().find(|it| it.type_ == kind).map(|it| it.status == "True")
 }
@@ -234,7 +233,6 @@ type Label = (&'static str, String);
 /// Name, help text and getter of a gauge with at most one value per cluster.
 type GaugeDefinition = (&'static str, &'static str, fn(&ClusterGauges) -> Option<i64>);
 
-/// The per-cluster gauges for backups and certificates.
 const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
     ("cluster_backed_up", "1 if the latest backup is recent enough, otherwise 0", |it| {
         it.backed_up.map(i64::from)

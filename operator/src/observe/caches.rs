@@ -177,8 +177,8 @@ impl Stores {
         self.live_objects_with_adoptable_pvcs(identity, None)
     }
 
-    /// Like [`Self::live_objects`], but also finds the PVCs of the earlier cluster with the UID `given`, which the user
-    /// approved for adoption.
+    /// Returns the cluster's cached objects, plus the PVCs of the deleted cluster with the UID `given`, which the user
+    /// has approved for adoption.
     fn live_objects_with_adoptable_pvcs(
         &self,
         identity: &ClusterIdentity,
@@ -250,7 +250,6 @@ impl Stores {
         Some(users)
     }
 
-    /// Returns the name of the trusted CA bundle in the StatefulSet's pod template.
     pub(crate) fn template_ca_bundle(&self, identity: &ClusterIdentity) -> Option<String> {
         let set = get_cloned(&self.stateful_sets, &identity.name, &identity.namespace)?;
         let annotations = set.spec?.template.metadata?.annotations?;
@@ -295,7 +294,6 @@ where
     get_shared(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 
-/// Returns a shared reference to a cached object, for callers that do not need an owned copy.
 fn get_shared<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<Arc<K>>
 where
     K: Namespaced + Send + Sync + 'static,

@@ -233,7 +233,6 @@ async fn with_connect_timeout<T>(dialled: impl Future<Output = T>) -> Result<T, 
     result.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))
 }
 
-/// Parses a client URL into whether it uses TLS, its host and its port.
 pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
     let wrong =
         || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");

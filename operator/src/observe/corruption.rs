@@ -17,7 +17,6 @@ use crate::{
     etcd::{MemberClient, MemberReport},
 };
 
-/// A fingerprint of a member's key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct StoreFingerprint {
     revision: i64,

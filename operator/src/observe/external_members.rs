@@ -124,8 +124,8 @@ impl ExternalMembers {
     }
 }
 
-/// Whether an older CRD may have pruned `status.guest`. Such a CRD also prunes the members' `endpoints`, so this is
-/// true if a majority of the voters are external members without `endpoints`, which has no other cause.
+/// Whether an older CRD may have pruned `status.guest`, which records that this cluster joined an external one. That
+/// CRD also prunes members' `endpoints`, so the sign is a majority of voters that are external and have no `endpoints`.
 pub(super) fn is_join_status_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
@@ -261,12 +261,10 @@ async fn fetch_member_details(
     Err(why)
 }
 
-/// Metric for a member's backend quota in bytes.
 const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes";
 /// Metric that shows, per peer, whether the member is connected to it.
 const ACTIVE_PEERS_METRIC: &str = "etcd_network_active_peers";
 
-/// Fetches `/metrics` from a member's client URL.
 async fn fetch_metrics_at(
     url: &str,
     dial: &dyn Dial,

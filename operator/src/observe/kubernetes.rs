@@ -143,8 +143,8 @@ impl KubernetesObserver<'_> {
     }
 }
 
-/// Rebuilds the status's member list from the PVCs if they hold data but the status has no cluster ID. `approved` is
-/// the recovery approval in the manifest. It is marked as void, because it was given for an earlier outage.
+/// Rebuilds `status.members` from the PVCs if they hold data but the status has no cluster ID. `approved` is the value
+/// of the quorum recovery annotation. That approval is invalidated, because it was given for an earlier outage.
 fn recover_members_from_claims(
     identity: &ClusterIdentity,
     observed: &mut Observed,
@@ -191,7 +191,7 @@ fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<
     missing.collect()
 }
 
-/// Whether the operator has created PVCs for a cluster that has no ID yet.
+/// Whether bootstrap has created PVCs for a cluster whose status has no cluster ID yet.
 fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
     observed.status.cluster_id.is_none()
         && observed.restore.is_none()

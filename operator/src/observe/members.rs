@@ -107,7 +107,6 @@ fn record_reports(
     locked
 }
 
-/// Queries the log archiver pod for the last revision that it has stored.
 async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
     let log = &observed.backups.as_ref()?.log;
     // An outdated pod may still report the log from before a recovery.
@@ -146,7 +145,6 @@ async fn scrape_metrics<const N: usize>(
 /// committed.
 const APPLIED_INDEX_METRIC: &str = "etcd_server_proposals_applied_total";
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
-/// Metric for the number of Raft snapshots that the member is receiving.
 const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";
 
 async fn fetch_all_statuses(

@@ -192,8 +192,8 @@ pub struct PodView {
     pub trouble: Option<String>,
     /// Whether the etcd container's readiness probe succeeds.
     pub ready: bool,
-    /// When the etcd container stopped being ready. Set only if it has been ready since it last started. The readiness
-    /// probe is a read that needs the leader.
+    /// When the etcd container stopped being ready, if it has been ready since it last started. Readiness requires a
+    /// leader, so this can show when the member lost contact with the leader.
     pub withdrawn: Option<Timestamp>,
     pub started: Option<Timestamp>,
     /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
@@ -327,11 +327,9 @@ pub struct StatefulSetView {
     pub up_to_date: bool,
     /// Whether this cluster owns the StatefulSet. One with the same name may belong to another owner.
     pub owned: bool,
-    /// Version of the operator's pod template format: see [`RENDERING`].
-    ///
-    /// [`RENDERING`]: crate::resources::stateful_set::RENDERING
+    /// Version of the operator's pod template format: see [`crate::resources::rendering::RENDERING_VERSION`].
     pub rendering: u32,
-    /// Whether the pod template has the restart annotation. Pods then inherit it, so it is no restart request on a pod.
+    /// Whether the pod template has the restart annotation. Pods that inherit it have not requested a restart.
     pub asks_for_restarts: bool,
 }
 
@@ -365,13 +363,11 @@ impl Membership {
     }
 }
 
-/// Parses a member ID in hexadecimal, as the status and annotations have it.
 pub(crate) fn parse_member_id(id: &str) -> Option<u64> {
     u64::from_str_radix(id, 16).ok()
 }
 
 impl Observed {
-    /// Returns the StatefulSet's replicas, or 0 if there is no StatefulSet.
     pub(crate) fn replicas(&self) -> u32 {
         self.stateful_set.as_ref().map_or(0, |set| set.replicas)
     }
@@ -383,7 +379,8 @@ impl Observed {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
-    /// The etcd image that a new pod gets. It differs from the spec's while an upgrade waits for its window or its backup.
+    /// The etcd image that a new pod gets. It differs from the spec's while an upgrade waits for its window or its
+    /// backup.
     pub(crate) fn template_image<'a>(&'a self, desired: &'a Desired) -> &'a String {
         self.stateful_set.as_ref().and_then(|set| set.image.as_ref()).unwrap_or(&desired.image)
     }
@@ -449,8 +446,8 @@ impl Observed {
         self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether any external member is a voter. If no external member responds, ignores those that the `remove-members`
-    /// annotation lists, because they can never be removed without quorum.
+    /// Whether any external member is a voter. While no external member responds, those listed in the `remove-members`
+    /// annotation do not count, because their removal would need a quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let any_answers = self.others.reports().next().is_some();

@@ -18,7 +18,7 @@ use std::{
 use kube::{Resource, ResourceExt, runtime::reflector::Lookup};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// Number of objects per kind that stay unpacked: the pods of the largest cluster, plus a few.
+/// Number of objects per kind that are also kept decompressed: enough for the pods of the largest cluster.
 const MAX_UNPACKED_OBJECTS: usize = 16;
 
 /// A Kubernetes object of kind `K`, stored as compressed JSON.

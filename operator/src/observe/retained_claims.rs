@@ -1,7 +1,7 @@
 //! Finds PVCs retained from a deleted EtcdCluster with the same name.
 //!
-//! Invariants: a PVC counts as soon as it names a volume or a data source. Namespace restore tools create PVCs from
-//! snapshots, and those bind only when their first pod is scheduled.
+//! Invariants: a PVC is assumed to hold data as soon as it names a volume or a data source, even while unbound.
+//! Namespace restore tools create PVCs from snapshots, and those bind only when their first pod is scheduled.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -50,7 +50,6 @@ pub(super) fn claim_prefix_for_uid(
     found.find(|(_, claim)| is_theirs(claim)).map(|(volumes, _)| volumes)
 }
 
-/// Whether the PVC is labelled with another cluster's UID.
 pub(super) fn belongs_to_other_cluster(
     claim: &PersistentVolumeClaim,
     identity: &ClusterIdentity,

@@ -99,12 +99,12 @@ pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &
 /// Whether `metrics` come from the etcd with the ID `member` and show that it has saved the initial membership. The ID
 /// is checked because, with `hostNetwork`, another etcd on the node may answer.
 fn has_bootstrapped(metrics: &str, member: u64) -> bool {
-    // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before that.
+    // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before
+    // that.
     parse_labelled_metric(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()
         && parse_metric(metrics, WAL_SYNCS_METRIC).is_some_and(|syncs| syncs >= 3)
 }
 
-/// Returns the name and termination state of each container that has exited.
 fn terminated_containers(pod: &Pod) -> impl Iterator<Item = (&String, &ContainerStateTerminated)> {
     let statuses = pod.status.iter();
     let all =

@@ -10,11 +10,10 @@ use crate::{
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Minimum timeout for a member that was unhealthy in the last observation. Such a member gets ten times the latency of
-/// the slowest healthy one, so that a starting learner does not delay every reconcile by the full timeout.
+/// Minimum status timeout for a member that was last seen unhealthy. Its actual timeout is ten times the latency of the
+/// slowest healthy member, so that a starting learner does not delay every reconcile by the full timeout.
 pub(super) const MIN_UNHEALTHY_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Why a member did not report its status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum StatusError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]

@@ -234,8 +234,8 @@ fn check_ownership<K: Resource<DynamicType = ()>>(
     Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
 }
 
-/// Whether `owner` is this EtcdCluster or an earlier one with the same name. Other operators use the same kind in other
-/// API groups.
+/// Whether `owner` is this EtcdCluster or an earlier one with the same name. The API group must match too, because
+/// other operators also define an `EtcdCluster` kind.
 fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> bool {
     let group = owner.api_version.split('/').next();
     group == Some(&*<EtcdCluster as Resource>::group(&()))

@@ -97,7 +97,6 @@ fn etcd_image(spec: Option<&PodSpec>) -> Option<String> {
     containers.find(|it| it.name == ETCD_CONTAINER)?.image.clone()
 }
 
-/// Returns the kubelet's reason and message for a waiting container.
 pub(super) fn waiting_message(state: &ContainerState) -> Option<String> {
     let waiting = state.waiting.as_ref()?;
     let reason = waiting.reason.clone()?;
@@ -107,7 +106,6 @@ pub(super) fn waiting_message(state: &ContainerState) -> Option<String> {
     })
 }
 
-/// Returns the scheduler's reason and message for an unschedulable pod.
 pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
     let scheduled = status.conditions.iter().flatten().find(|it| it.type_ == "PodScheduled")?;
     (scheduled.status == "False").then(|| {
@@ -191,7 +189,6 @@ pub(crate) fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }
 
-/// Returns the storage request of a PVC or PVC template.
 pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     let resources = claim.spec.as_ref()?.resources.as_ref()?;
     resources.requests.as_ref()?.get("storage")

@@ -107,8 +107,8 @@ fn requirement_matches(requirement: &NodeSelectorRequirement, value: Option<&str
     }
 }
 
-/// Whether `term` selects individual nodes. CSI drivers use their own labels for that, such as
-/// `topology.topolvm.io/node`. Other labels (zone, rack) outlive their nodes.
+/// Whether `term` selects individual nodes, by hostname or by a CSI driver's label such as `topology.topolvm.io/node`.
+/// A zone or rack label does not count, because a future node can have the same value.
 fn is_pinned_to_nodes(term: &NodeSelectorTerm) -> bool {
     let names_one = |it: &NodeSelectorRequirement| {
         let label = it.key.rsplit('/').next().unwrap_or_default();

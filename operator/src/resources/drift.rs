@@ -136,8 +136,8 @@ const FIELDS_UNSET_WHEN_ZERO: [&str; 11] = [
 /// Label maps, in which an empty string is a real value rather than an unset field.
 const LABEL_MAP_FIELDS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
 
-/// Removes the fields of a spec that the API server drops or replaces with a default. With them, the live object would
-/// never match, and every reconcile would apply it again.
+/// Removes the fields of a spec that the API server drops or replaces with a default. Otherwise the live object would
+/// never match the desired one, and every reconcile would apply it again.
 pub(super) fn remove_unset_fields(spec: &mut Value) {
     match spec {
         Value::Object(fields) => {

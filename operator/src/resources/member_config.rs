@@ -25,8 +25,8 @@ use crate::{
 const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
-/// The line that fences a member. It is an invalid boolean, so every etcd release exits before it touches its data,
-/// even if the user sets the same option.
+/// The configuration line that fences a member (keeps it from starting). Its value is not a valid boolean, so every
+/// etcd release exits before touching its data, even if the user sets the same option.
 const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of a YAML comment that records the UID of the member's previous pod.
 const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
@@ -110,8 +110,8 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Appends a comment with `pod`, the UID of the member's previous pod, to each file. The UID tells whether a pod
-/// predates the file, which a member that serves no requests cannot be asked.
+/// Appends a comment with `pod`, the UID of the member's previous pod, to each file. The operator uses the UID to tell
+/// whether a pod predates the file, because it cannot ask a member that serves no requests.
 #[must_use]
 pub fn with_previous_pod(
     mut files: BTreeMap<String, String>,
@@ -179,7 +179,7 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// Returns `files` with their settings replaced by those in `live`. Used while the pod template is kept unchanged.
+/// Returns the configuration `files` with the etcd settings of the `live` files, for use while a rollout is deferred.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,
@@ -258,7 +258,6 @@ fn setting_value<'a>(file: &'a str, key: &str) -> Option<&'a str> {
     file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
 }
 
-/// The value of etcd's `initial-cluster` for these members.
 pub(super) fn initial_cluster(
     identity: &ClusterIdentity,
     ordinals: impl IntoIterator<Item = u32>,
@@ -282,11 +281,11 @@ pub(super) fn shared_settings(desired: &Desired) -> String {
     lines + &tls::tls_settings(desired)
 }
 
-/// Returns the setting for etcd's compact hash check: a flag before 3.6, and a feature gate from 3.6 on, which rejects
-/// a file with both.
+/// Returns the setting that controls etcd's compact hash check: a flag before 3.6, and a feature gate from 3.6 on. etcd
+/// 3.6 rejects a file that has both.
 ///
-/// This check raises an alarm for the member that differs from the majority. etcd's startup check only detects that two
-/// members differ, and would keep a healthy member from starting next to a corrupt one.
+/// This check raises an alarm for the member that differs from the majority. etcd's startup check is not used: it only
+/// detects that two members differ, and would keep a healthy member from starting next to a corrupt one.
 fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
     let is_on = is_on && desired.version.has_safe_hash_check();
@@ -297,7 +296,6 @@ fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String
     })
 }
 
-/// Merges the compact hash check and the user's feature gates into one `feature-gates` setting.
 fn merge_feature_gates(
     check: Option<(&'static str, String)>,
     gates: Vec<String>,
@@ -309,7 +307,6 @@ fn merge_feature_gates(
     Some(("feature-gates", check.into_iter().chain(gates).collect::<Vec<_>>().join(",")))
 }
 
-/// Renders the members' configuration files from the settings that they share.
 struct ConfigRenderer<'a> {
     desired: &'a Desired,
     settings: String,

@@ -50,11 +50,10 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace would start duplicate members, whose copied data would connect them to the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that names the default settings with which a cluster was created. If those are etcd's own defaults,
-/// only the PVCs have it.
+/// The annotation that names the set of default etcd settings that a cluster was created with. A cluster that uses
+/// etcd's built-in defaults has the annotation only on its PVCs.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
-/// The StatefulSet annotation that holds the cluster's last valid spec.
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
 /// Returns the metadata of an object that members need to start. Such objects are excluded from Velero backups.
@@ -72,7 +71,6 @@ pub(crate) fn annotation_patch(uid: impl Serialize, version: impl Serialize, wit
     json!({"metadata": {"uid": uid, "resourceVersion": version, "annotations": with}})
 }
 
-/// Returns the owner reference through which Kubernetes deletes an object with its EtcdCluster.
 pub(crate) fn owner_reference(desired: &Desired) -> Value {
     json!({
         "apiVersion": "etcd.etcd.io/v1alpha1",

@@ -59,7 +59,7 @@ pub(crate) fn image_patch(uid: &str, resource_version: &str, image: &str) -> Val
 /// The time in seconds that a member gets to transfer leadership and stop. A healthy member needs only milliseconds.
 const TERMINATION_GRACE_SECONDS: u32 = 30;
 
-/// The non-root user and group ID, so that the pod passes the restricted Pod Security Standard.
+/// The user and group ID that pods run as. It is not root, as the restricted Pod Security Standard requires.
 const NON_ROOT_UID: u32 = 65532;
 
 /// Returns the hash of the pod template and the shared configuration settings. It excludes the membership, which
@@ -102,8 +102,8 @@ pub(super) fn member_pod_template(desired: &Desired) -> Value {
     template
 }
 
-/// Adds the default anti-affinity to an affinity that has none. It is only a scheduling preference, so it is not part of
-/// the hash: running members are not restarted for it.
+/// Adds the default anti-affinity to an affinity that has none. It is only a scheduling preference, so it is not part
+/// of the hash: running members are not restarted for it.
 fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
     const ANTI_AFFINITY_FIELD: &str = "podAntiAffinity";
     if affinity[ANTI_AFFINITY_FIELD].is_null() {
@@ -157,7 +157,6 @@ fn pod_spec(desired: &Desired) -> Value {
     spec
 }
 
-/// Returns the scheduling and image pull fields of the user's pod template.
 pub(super) fn scheduling_fields(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4] {
     let (selector, secrets) = (&pod.node_selector, &pod.image_pull_secrets);
     [
@@ -208,8 +207,7 @@ fn default_anti_affinity(desired: &Desired) -> Value {
     }]}})
 }
 
-/// Returns the constraint that spreads members over zones. It matters at first scheduling: a volume then pins its
-/// member.
+/// Returns the constraint that spreads members over zones. After first scheduling, a member's volume fixes its zone.
 fn default_zone_spread(desired: &Desired) -> Value {
     json!([{
         "maxSkew": 1,
@@ -298,8 +296,8 @@ fn liveness_path(desired: &Desired) -> &'static str {
     }
 }
 
-/// Returns a startup probe that allows an hour. Replaying a large WAL takes long, and a restart does not help a member
-/// that waits for DNS.
+/// Returns a startup probe that gives etcd an hour to start, because replaying a large WAL is slow and restarting a
+/// member that waits for DNS does not help.
 fn startup_probe(desired: &Desired) -> Value {
     json!({
         "httpGet": {"path": liveness_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},

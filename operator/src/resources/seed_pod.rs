@@ -1,11 +1,11 @@
 //! The pod that creates the data directory of a new cluster's member, before the StatefulSet exists.
 //!
-//! It runs etcd once with `initial-cluster-state: new`, unreachable for clients and peers. Members then only ever start with
-//! `existing`. So a process that can create a data directory never serves, and a process that serves cannot bootstrap.
+//! It runs etcd once with `initial-cluster-state: new`, unreachable for clients and peers. Members then only ever start
+//! with `existing`. A member that lost its data therefore cannot bootstrap a second cluster.
 //!
 //! The pod is rendered from the members' template. It binds the PVC, so the scheduler has to place it like the member.
-//! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running: the
-//! scheduler ignores finished pods when it applies anti-affinity.
+//! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running:
+//! the scheduler ignores finished pods when it applies anti-affinity.
 
 use serde_json::{Value, json};
 
@@ -21,11 +21,11 @@ use crate::cluster::{
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation on the first PVC that limits the number of initial members to fewer than `spec.size`. Its value is
-/// `MEMBERS/SPEC`, and the limit applies only while `SPEC` equals [`initial_spec_value`].
+/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. Its value is
+/// `MEMBERS/SPEC`. It is ignored after a spec edit, when `SPEC` no longer equals [`initial_spec_value`].
 pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
-/// The seed pod annotation with its [`InitialCluster::inputs`].
+/// The annotation with the cluster ID and PVC UID that a seed pod was created for.
 pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
 
 pub(crate) const SEED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/seed-member";
@@ -41,17 +41,16 @@ pub(super) const UNREACHABLE_PROXY_ENV: [(&str, &str); 4] = [
     ("no_proxy", ""),
 ];
 
-/// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's member.
+/// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's
+/// member.
 pub(crate) fn seed_pod_name(identity: &ClusterIdentity, ordinal: u32) -> String {
     format!("{}-seed", identity.member(ordinal))
 }
 
-/// Returns the value of [`INITIAL_SPEC_ANNOTATION`] for this spec.
 pub(crate) fn initial_spec_value(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
-/// Returns the patch that sets [`INITIAL_SIZE_LIMIT_ANNOTATION`], if the PVC is unchanged since it was observed.
 pub(crate) fn initial_size_limit_patch(desired: &Desired, uid: &str, version: &str, members: u32) -> Value {
     let limit = format!("{members}/{}", initial_spec_value(desired));
     annotation_patch(uid, version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
@@ -66,10 +65,10 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Derives the cluster to seed from the PVCs' [`INITIAL_SPEC_ANNOTATION`] and [`INITIAL_SIZE_LIMIT_ANNOTATION`] values.
+    /// Computes the initial cluster from the spec and the PVCs' `first-seed` and `seed-limit` annotations.
     ///
-    /// A spec edit or a limit changes the token, and with it the member IDs and data directories. An old directory may
-    /// be for another member list or etcd version, or may be incomplete because its seed pod was interrupted.
+    /// A spec edit or a size limit changes the cluster token, and so the member IDs and data directory names. Old
+    /// directories are thus never reused: they may be incomplete, or for another member list or etcd version.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,
@@ -97,7 +96,7 @@ impl InitialCluster {
         cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
-    /// Identifies everything that a seed pod depends on. A pod with other inputs is outdated.
+    /// Returns the cluster ID and PVC UID as one string. A seed pod that is annotated with another value is outdated.
     pub(crate) fn inputs(&self, desired: &Desired, claim_uid: &str) -> String {
         format!("{:x}/{claim_uid}", self.id(&desired.identity))
     }
@@ -151,7 +150,8 @@ fn isolate_container(etcd: &mut Value, arguments: Vec<String>) {
         variables.retain(|it| UNREACHABLE_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
         variables.extend(UNREACHABLE_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})));
     }
-    // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a configuration file.
+    // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a
+    // configuration file.
     if let Some(fields) = etcd.as_object_mut() {
         for field in ["startupProbe", "livenessProbe", "lifecycle", "envFrom"] {
             fields.remove(field);

@@ -44,7 +44,7 @@ pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
 }
 
 /// The annotation on a PVC whose data is preserved after its member was dropped, as in a quorum recovery. The value
-/// says whether the volume or the PVC is kept.
+/// says whether the PersistentVolume or the PVC itself is retained.
 pub(crate) const DATA_RETENTION_ANNOTATION: &str = "etcd.etcd.io/kept";
 pub(crate) const RETENTION_BY_PV: &str = "volume";
 pub(crate) const RETENTION_BY_PVC: &str = "claim";
@@ -109,7 +109,6 @@ pub(crate) fn retain_volume_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-/// Returns the patch that sets [`DATA_RETENTION_ANNOTATION`], if the PVC is unchanged since it was observed.
 pub(crate) fn data_retention_patch(uid: &str, version: &str, how: &str) -> Value {
     annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: how}))
 }
@@ -143,8 +142,8 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
     })
 }
 
-/// Renders a PVC that the operator creates instead of the StatefulSet controller. It has its owner reference from the
-/// start, so it is deleted even with a cluster that was just created.
+/// Renders a PVC that the operator creates instead of the StatefulSet controller. It has an owner reference from the
+/// start, so it is garbage collected even if the cluster is deleted right after creation.
 #[must_use]
 pub fn owned_claim(desired: &Desired, name: String, size: &Quantity) -> Value {
     let mut claim = json!(claim_template(desired, name, size));

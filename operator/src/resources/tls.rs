@@ -30,12 +30,11 @@ use crate::{
 
 /// The pod annotation with the member's client TLS mode.
 pub(crate) const TLS_MODE_ANNOTATION: &str = "etcd.etcd.io/tls";
-/// The pod annotation with the member's peer [`PeerListeners`].
+/// The pod annotation with the [`PeerListeners`] that the member started with.
 pub(crate) const PEER_LISTENERS_ANNOTATION: &str = "etcd.etcd.io/peers";
 /// The pod annotation with the name of the CA bundle ConfigMap that the member started with.
 pub(crate) const CA_BUNDLE_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities";
 
-/// The key of the CA bundle in a Secret or ConfigMap.
 pub(crate) const CA_BUNDLE_KEY: &str = "ca.crt";
 const CLIENT_CA_BUNDLE_KEY: &str = "client-ca.crt";
 const PEER_CA_BUNDLE_KEY: &str = "peer-ca.crt";
@@ -55,7 +54,6 @@ pub(crate) fn parse_listeners(text: Option<&String>) -> PeerListeners {
     }
 }
 
-/// Returns a member's comma-separated client URLs for the given host.
 pub(super) fn client_urls(desired: &Desired, host: &str) -> String {
     let schemes: &[&str] = match desired.tls.as_ref().map(|tls| tls.mode) {
         None | Some(TlsMode::Disabled) => &["http"],
@@ -76,7 +74,6 @@ pub(super) fn listen_peer_urls(desired: &Desired) -> String {
     }
 }
 
-/// Renders the TLS sections of a member's configuration file.
 pub(super) fn tls_settings(desired: &Desired) -> String {
     let mut lines = String::new();
     if let Some(tls) = &desired.tls {
@@ -125,7 +122,6 @@ pub(super) fn pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
 /// The base names of the certificates that are mounted into member pods.
 const MEMBER_CERTIFICATE_NAMES: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
 
-/// Returns the Secret keys of the named certificate and its private key.
 fn key_pair_entry_names(name: &str) -> [String; 2] {
     [format!("{name}.crt"), format!("{name}.key")]
 }
@@ -151,7 +147,7 @@ pub(super) fn volume_mounts(desired: &Desired) -> Vec<Value> {
     mounts.map(|(name, path)| json!({"name": name, "mountPath": path, "readOnly": true})).into()
 }
 
-/// Renders the Secret with all active certificates. Members mount only their own.
+/// Renders the Secret with all active certificates. Member pods mount only the entries that etcd needs.
 pub(crate) fn active_certificates_secret(
     desired: &Desired,
     active: &ActiveCertificates,
@@ -177,7 +173,6 @@ pub(crate) fn active_certificates_secret(
     secret
 }
 
-/// The Secret key that holds the server name to verify in the members' certificate.
 const SERVER_NAME_KEY: &str = "server-name";
 
 /// Returns the environment variables with which an agent connects to the members over TLS.
@@ -240,7 +235,6 @@ pub(crate) fn client_secret(
     render_secret(desired, &name, &pairs, more)
 }
 
-/// Reads the certificate without a common name from the client Secret.
 pub(crate) fn read_anonymous_certificate(secret: &Secret) -> Option<CertKeyPair> {
     read_key_pair(secret, ANONYMOUS_CERTIFICATE_NAME)
 }
@@ -270,7 +264,6 @@ pub(crate) fn read_user_certificate(secret: &Secret) -> Option<CertKeyPair> {
     read_key_pair(secret, "tls")
 }
 
-/// Renders the Secret with the cluster's CA certificates and their private keys.
 pub(crate) fn ca_secret(desired: &Desired, cas: &ClusterCas) -> Value {
     let ClusterCas { clients, peers } = cas;
     let pairs = [
@@ -345,7 +338,7 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificate
     })
 }
 
-/// Whether a CA bundle ConfigMap contains at least one of the active client CAs and one of the active peer CAs.
+/// Whether a CA bundle ConfigMap contains at least one active client CA and at least one active peer CA.
 pub(crate) fn contains_active_cas(list: &ConfigMap, active: &ActiveCertificates) -> bool {
     let has = |key: &str, cas: &[String]| {
         let text = list.data.as_ref().and_then(|data| data.get(key));

@@ -16,7 +16,7 @@ pub(super) enum ConfigLoadError {
     CertificateAuthority(#[from] serde_json::Error),
 }
 
-/// Does what [`Config::from_custom_kubeconfig`] does, but sets no proxy.
+/// Builds a client configuration like [`Config::from_custom_kubeconfig`], but without a proxy.
 pub(super) fn config_without_proxy(
     kubeconfig: &Kubeconfig,
     context: &Context,

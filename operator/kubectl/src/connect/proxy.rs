@@ -35,7 +35,7 @@ pub(super) fn proxy_from_env(
     (!is_loopback && !is_excluded).then_some(proxy)
 }
 
-/// Rewrites a proxy URL so that kube reads it as Go does.
+/// Rewrites a proxy URL so that the `kube` crate interprets it in the same way as kubectl.
 pub(super) fn normalize_proxy_url(proxy: &str) -> Result<String, InvalidProxy> {
     let (scheme, rest) = proxy.split_once("://").unwrap_or(("http", proxy));
     let (scheme, default_port) = match scheme.to_lowercase().as_str() {

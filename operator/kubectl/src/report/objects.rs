@@ -19,7 +19,6 @@ use serde_json::Value;
 use super::format_read_error;
 use crate::{Session, status::belongs_to_cluster};
 
-/// The way to find the objects of one kind that belong to the cluster.
 enum ObjectFilter {
     Label,
     Reference,

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::verdict::{Verdict, is_restoring, restore_verdict};
 use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_error};
 
-/// Why a request was not accepted, and what state it is left in.
+/// The reason why a restore request was not accepted. It also says whether the request's annotation is still set.
 #[derive(Debug, thiserror::Error)]
 enum RequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
@@ -103,7 +103,8 @@ struct RestoreRequest<'a> {
 }
 
 impl RestoreRequest<'_> {
-    /// Writes the restore annotation. First withdraws any earlier request and waits until its verdict is cleared.
+    /// Writes the restore annotation. If an earlier request exists, first removes it and waits until the status no
+    /// longer reports on it.
     async fn submit(&mut self) -> Result<(), RequestError> {
         let mut awaits_cleanup = false;
         loop {
@@ -193,7 +194,8 @@ impl RestoreRequest<'_> {
         written.map_err(|error| WaitError::Annotate(error.into()))
     }
 
-    /// Decides whether the request may have been stored despite `cause`. Only a 4xx response proves that it was not.
+    /// Converts a failure to write the restore annotation into an error that says whether the write may have been
+    /// applied anyway. Only a 4xx response proves that it was not.
     fn classify_submit_error(&self, cause: WaitError) -> RequestError {
         if let WaitError::Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)

@@ -47,7 +47,7 @@ pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &st
     pending.map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
 }
 
-/// Whether a restore is running. Also checks `Degraded`, as `Progressing` may name a restore step instead.
+/// Whether `Progressing` or `Degraded` has the reason `Restoring`. `Progressing` alone may name a restore step instead.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     [PROGRESSING, DEGRADED]
         .iter()

@@ -1,6 +1,7 @@
 //! Builds the optional command-line arguments of the backup agent.
 //!
-//! Invariants: every backup uses its cluster's compression and encryption settings, whatever its origin or store.
+//! Invariants: every backup uses its cluster's compression and encryption settings, even if a user created it or it has
+//! its own store.
 
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -47,7 +48,7 @@ fn cluster_since_args(cluster: &EtcdCluster) -> Vec<String> {
     args.unwrap_or_default()
 }
 
-/// Returns `--only-found` if the backup predates the cluster, so that the agent looks it up and takes no new one.
+/// Returns `--only-found` if the backup predates the cluster, so that the agent only looks it up in the store.
 fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()

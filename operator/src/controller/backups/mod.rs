@@ -78,7 +78,6 @@ pub(super) struct BackupContext {
 /// keeps a second backup from starting before the cache shows the pod.
 pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
-/// The maximum time that the pod cache is expected to take to show a new pod.
 const MAX_POD_CACHE_LAG: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
@@ -101,12 +100,10 @@ impl BackupError {
     }
 }
 
-/// Text in the API server's error when an admission webhook is unreachable.
 const WEBHOOK_FAILURE_TEXT: &str = "failed calling webhook";
 
 /// Requeue delay after an error, or while a cache is stale.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// Requeue delay after a status write fails with a conflict.
 const CONFLICT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) async fn run<F>(watches: BackupWatches, context: BackupContext, shutdown: Shared<F>)
@@ -246,8 +243,8 @@ impl BackupContext {
         Ok(live.as_ref().and_then(id))
     }
 
-    /// Claims the cluster's single backup slot, or fails with the name of the backup that holds it. A pre-restore
-    /// backup never waits.
+    /// Reserves the cluster for `backup`, because only one backup runs at a time. The error is the name of the backup
+    /// that is already running. A pre-restore backup always succeeds.
     fn acquire_backup_slot(&self, backup: &EtcdBackup) -> Result<(), String> {
         if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
             return Ok(());
@@ -391,8 +388,8 @@ impl BackupContext {
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
 
-    /// Records the backup's request time in an annotation, so that copies of the object can be recognized. Does nothing
-    /// if the ClusterRole of an earlier release forbids the patch.
+    /// Records the backup's request time in an annotation, so that a copy of the EtcdBackup keeps the original time.
+    /// Does nothing if the operator still has the ClusterRole of an earlier release, which forbids the patch.
     async fn annotate_request_time(
         &self,
         backup: Arc<EtcdBackup>,
@@ -508,13 +505,12 @@ impl BackupContext {
     }
 }
 
-/// Returns the possible names of an attempt's pod: the current format, and that of earlier builds.
+/// Returns both names that the pod of a backup attempt can have: this release's, and that of earlier operator builds.
 fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
 }
 
-/// Namespace and name of the cluster that is backed up.
 fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
     let name = backup.spec.cluster_ref.name.clone();
     [backup.namespace().unwrap_or_default(), name]
@@ -524,7 +520,6 @@ fn wrap_kube_error(what: &'static str) -> impl FnOnce(kube::Error) -> BackupErro
     move |error| BackupError::Kubernetes(what, error)
 }
 
-/// Whether the cluster's client endpoints use TLS.
 fn serves_tls(cluster: &EtcdCluster) -> bool {
     cluster.status.iter().flat_map(|it| &it.endpoints).any(|url| url.starts_with("https://"))
 }

@@ -9,7 +9,7 @@ use std::{
 
 use tokio::time::Instant;
 
-/// Time after which a waiting backup loses its priority unless it retries. Waiting backups retry every 2 s.
+/// Time after which a waiting on-demand backup stops blocking scheduled ones. Each retry (every 2 s) resets this time.
 const PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.

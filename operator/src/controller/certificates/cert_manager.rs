@@ -79,7 +79,6 @@ impl IssuanceResult {
 }
 
 impl CertificateReconciler<'_> {
-    /// Requests a certificate from cert-manager and reads its Secret.
     pub(super) async fn request_certificate(
         &self,
         issuer: &IssuerReference,

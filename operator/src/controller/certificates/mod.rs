@@ -1,5 +1,5 @@
-//! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`ActiveCertificates`] decides the order of rotation
-//! steps.
+//! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`ActiveCertificates`] decides the order
+//! of rotation steps.
 //!
 //! Invariants: a user-provided certificate is validated before any member sees it, and the current one stays in use
 //! until then.
@@ -130,7 +130,6 @@ async fn reconcile_unless_cached(
     Ok(found)
 }
 
-/// An error that keeps the operator from determining a cluster's certificates.
 enum CertificateError {
     Retry(kube::Error),
     /// The named object changed since it was read.
@@ -209,7 +208,6 @@ impl CertificateReconciler<'_> {
         Ok(ExternalCertificateState { own, problem, is_awaited })
     }
 
-    /// Returns the certificates of a paused cluster without changing anything.
     async fn read_without_rotating(&self) -> Result<(Certificates, bool), CertificateError> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_cluster_object::<Secret>(&name).await?;
@@ -283,8 +281,8 @@ impl CertificateReconciler<'_> {
         Ok((certificates, settled))
     }
 
-    /// Keeps the certificates `in_use` while TLS is being disabled. Also returns whether every running member trusts
-    /// them: a member that started before the Secret was recreated does not, and needs a restart.
+    /// Keeps the certificates `in_use` while TLS is being disabled. The returned flag is `true` if every running member
+    /// trusts them. A member that started before the certificate Secret was recreated needs a restart to trust them.
     async fn keep_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,

@@ -57,7 +57,7 @@ impl CertificateReconciler<'_> {
         )))
     }
 
-    /// Creates `rendered` if `seen` is `None`. Otherwise updates the object, if it is still the version `seen`.
+    /// Creates the object `rendered` if `seen` is `None`. Otherwise updates it, unless it has changed since `seen`.
     pub(super) async fn create_or_update<K: Namespaced>(
         &self,
         seen: Option<&K>,

@@ -1,6 +1,6 @@
 //! Publishes the current certificates: the trusted-CA ConfigMap for members, and the Secrets for clients and EtcdUsers.
 //!
-//! Invariants: a user who cannot get a certificate does not block the others.
+//! Invariants: a failure to issue one EtcdUser's certificate does not block those of other EtcdUsers.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,6 @@ use crate::{
 
 #[derive(Default)]
 pub(super) struct PublishResult {
-    /// Whether the content of a client Secret changed.
     pub(super) has_changed: bool,
     /// Users who did not get a certificate, each with the reason.
     pub(super) without: BTreeMap<String, String>,
@@ -62,7 +61,6 @@ impl CertificateReconciler<'_> {
         Ok(published)
     }
 
-    /// Creates the ConfigMap of trusted CAs that the members' pods mount.
     pub(super) async fn publish_trust_bundle(
         &self,
         in_use: &ActiveCertificates,

@@ -32,10 +32,8 @@ use crate::{
 };
 use diff::AuthState;
 
-/// Interval between checks for EtcdUsers whose cluster does not exist.
 const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The content of an EtcdUser's `Ready` condition.
 struct UserCondition {
     ready: bool,
     reason: &'static str,
@@ -148,7 +146,7 @@ impl ReconcileRound<'_> {
         }
     }
 
-    /// Compares etcd's users with the EtcdUsers and applies the difference. The inner error is transient.
+    /// Compares etcd's users with the EtcdUsers and applies the difference. The inner `Err` is a transient failure.
     async fn sync_etcd_users(
         &self,
         users: &[Arc<EtcdUser>],

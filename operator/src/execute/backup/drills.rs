@@ -31,7 +31,7 @@ const NO_BACKUP_MESSAGE: &str =
     "this cluster has no completed EtcdBackup for a restore drill; create a new backup";
 
 impl Executor<'_> {
-    /// Starts a drill of `backup` and returns the new drill status. On success, that is the `started` argument.
+    /// Starts a drill (restore test) of `backup`. Returns `started` on success, or else the status to record instead.
     pub(in crate::execute) async fn start_drill(
         &self,
         backup: &str,
@@ -97,8 +97,8 @@ impl Executor<'_> {
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
-    /// Whether `backup` is a scheduled backup of this cluster that may already have a pod, unknown to the planner. That
-    /// pod could prune the backup that the drill needs.
+    /// Whether `backup` is a scheduled backup of this cluster whose pod may have started without the planner knowing.
+    /// When it applies the retention policy, that pod could delete the backup that the drill (restore test) needs.
     fn could_prune_drill_backup(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
@@ -159,7 +159,7 @@ fn build_drill_cluster(
     drill
 }
 
-/// Returns the backup's etcd version if etcd version `than` is too old to read the backup, as after a downgrade.
+/// Returns the etcd version that wrote `backup` if version `than` is too old to read it, as after a downgrade.
 fn newer_backup_version(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     than.check_can_restore(made).err().map(|it| it.made)

@@ -69,7 +69,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Marks the restored data on the first member's PVC as discarded, unless the PVC has changed.
+    /// Marks the restored data on member 0's PVC as not reusable, unless the PVC has changed since it was observed.
     pub(in crate::execute) async fn discard_restored_data(
         &self,
         uid: &str,

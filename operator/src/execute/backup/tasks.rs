@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-/// A result of a task that the status reports.
+/// The result of a backup or drill task, to be recorded in the cluster's status.
 pub(crate) enum TaskResult {
     /// The backup that was scheduled for this time has been created.
     Scheduled(Timestamp),
@@ -32,8 +32,8 @@ pub(crate) enum TaskResult {
     Compared(Option<DrillStatus>),
     /// The time and message of a failure to create a backup or the log archiver.
     Failed(Timestamp, String),
-    /// A request that the API server rejected, and its message. `Failed` does not fit: it is shown in the backup
-    /// condition, which not every cluster has.
+    /// A request that the API server rejected, and the server's message. Unlike `Failed`, this is not reported in the
+    /// backup condition, because clusters without backups lack that condition.
     Rejected(String, String),
 }
 
@@ -76,7 +76,6 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Runs the tasks in order and returns their results.
     pub(crate) async fn execute_tasks(
         &self,
         tasks: &[Task],

@@ -15,7 +15,6 @@ use crate::{
     observe::Observed,
 };
 
-/// Result of comparing a restored cluster with its backup.
 #[derive(Debug, PartialEq, Eq)]
 enum HashComparison {
     Same,
@@ -53,7 +52,6 @@ impl Executor<'_> {
         Some(finished_drill_status(DrillStatus::default(), backup, result, now))
     }
 
-    /// Compares the restored cluster's key hash with the one in the EtcdBackup's status.
     async fn compare_with_backup(
         &self,
         observed: &Observed,
@@ -102,8 +100,8 @@ impl Executor<'_> {
     }
 }
 
-/// Compacts to `compacted`, the backup's compact revision, and then hashes the keys at `revision`. A cluster restored
-/// from an earlier backup has extra history. It must be compacted before the first hash, because etcd caches hashes.
+/// Compacts the member to `compacted`, the backup's compact revision, and then hashes its keys at `revision`.
+/// Compaction removes extra history that would change the hash. It must come first, because etcd caches hashes.
 async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,

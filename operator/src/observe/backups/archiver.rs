@@ -13,7 +13,7 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::POD_HASH_ANNOTATION},
 };
 
-/// The minimum time for which the agent stays ready once it has become ready.
+/// The minimum time for which the log archiver stays ready once it has become ready.
 const MIN_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct ArchiverView {
     pub why: Option<String>,
     /// Whether the pod is in a terminal phase, for example after an eviction.
     pub is_over: bool,
-    /// The pod's creation time, if the agent exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod.
+    /// The pod's creation time. Set only if the archiver asked for a new pod by exiting with `EXIT_NEEDS_NEW_POD`.
     pub outdated_since: Option<Timestamp>,
     /// When the agent container exited to ask for a new full backup.
     pub wants_backup: Option<Timestamp>,
@@ -85,7 +85,8 @@ pub struct ContinuousBackupView {
     pub known: ContinuousStatus,
     /// When writes stopped being stored, tracked across replacements of the archiver pod.
     pub stalled_since: Option<Timestamp>,
-    /// Whether the status reports `FallingBehind` already. Unlike `stalled_since`, this survives a restart of the operator.
+    /// Whether the status reports `FallingBehind` already. Unlike `stalled_since`, this survives a restart of the
+    /// operator.
     pub was_behind: bool,
 }
 

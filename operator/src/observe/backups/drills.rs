@@ -27,7 +27,7 @@ pub struct DrillCluster {
 }
 
 impl DrillCluster {
-    /// Returns `None` unless `cluster` is a drill cluster owned by `identity`.
+    /// Builds the view of the drill (restore test) cluster `cluster`. Returns `None` if `identity` does not own it.
     pub(crate) fn from_cluster(cluster: &EtcdCluster, identity: &ClusterIdentity) -> Option<Self> {
         let backup = cluster.annotations().get(DRILL_ANNOTATION)?;
         if !is_owned_by(cluster, &identity.uid) {

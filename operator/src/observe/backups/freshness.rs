@@ -1,23 +1,21 @@
 //! Decides whether a backup is recent enough to stop the members for an in-place restore.
 //!
-//! Invariants: a backup contains the writes from before its creation, however long the upload takes. It does not go
-//! stale while the cluster accepts no writes.
+//! Invariants: a backup's age counts from its creation, because it may lack the writes made during the upload. A backup
+//! stays fresh while the cluster accepts no writes.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::{api::EtcdBackup, cluster::quorum::quorum, observe::Observed};
 
-/// The maximum age of the backup when members stop. Writes within this period may be lost.
+/// The maximum age of a pre-restore backup when the members stop. Writes within this period may be lost.
 const MAX_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
 
-/// The expected maximum time for members to stop.
 const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// How long to wait for pods to terminate before a new backup is required.
 const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
-/// Creation and completion times of a complete backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::observe) struct BackupTimes {
     created: Timestamp,

@@ -33,7 +33,6 @@ type ObjectKey = (String, String);
 #[derive(Clone, Default)]
 pub struct LatestBackups {
     known: Arc<Mutex<LatestBackupsState>>,
-    /// Cache of the backup pods.
     pods: Arc<OnceLock<Store<Pod>>>,
 }
 
@@ -44,7 +43,7 @@ struct LatestBackupsState {
     listed: BTreeSet<ObjectKey>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
-    /// Per cluster, when the log archiver requested a full backup: as reported, and as limited by `clamp_request_time`.
+    /// For each cluster, the time of the log archiver's request for a full backup: the reported and the clamped value.
     requests: BTreeMap<ObjectKey, (Timestamp, Timestamp)>,
 }
 
@@ -184,7 +183,7 @@ pub struct LatestBackup {
     pub has_own_store: bool,
     /// Completion time of the most recently completed backup.
     pub completed: Option<Timestamp>,
-    /// Name and attempt count of the most recently started backup, while it is running.
+    /// Name and attempt count of the most recently started backup. `None` once that backup has finished.
     pub begun: Option<(String, u32)>,
     /// Pre-upgrade backups, by name.
     pub upgrades: BTreeMap<String, PreUpgradeBackup>,
@@ -224,7 +223,8 @@ impl LatestBackup {
         // An EtcdBackup that was recreated without its status may have completed long before its creation time.
         let completed = status.completed.as_ref().map(|it| it.0);
         let as_of = completed.map_or(created, |it| it.min(created));
-        // Backups are taken one at a time, but not in the order of their requests. The last to complete has the newest data.
+        // Backups are taken one at a time, but not in the order of their requests. The last to complete has the newest
+        // data.
         let is_later = (completed, Some(as_of)) > (self.completed, self.time);
         self.completed = self.completed.max(completed);
         if completed.is_some() {

@@ -41,13 +41,13 @@ const MIN_RESTORE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch
 /// A failed pre-restore backup is retried this long after its creation.
 const BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// A pre-restore backup that is more than this much older than the request was made for an earlier, identical request.
+/// A pre-restore backup created more than this long before the restore request belongs to an earlier request.
 const REQUEST_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
 const SKIP_BACKUP_SUFFIX: &str = "anyway";
 
-/// Prefix of the timestamp that limits a restore request to one outage.
+/// Prefix of the timestamp in the `restore` annotation. The request is valid only for the outage that began then.
 pub(crate) const OUTAGE_PREFIX: &str = "outage-";
 
 /// Returns the `before-restore` annotation value for this restore. It includes the replaced cluster's ID, because the
@@ -104,7 +104,7 @@ pub struct RestoreView {
     pub first: PreRestoreBackup,
 }
 
-/// The annotation that requests an in-place restore, and machine-readable reasons for the state of its [`RestoreView`].
+/// A request for an in-place restore: the `restore` annotation, and the reasons why the restore has not started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoreRequest {
     /// The annotation's value.
@@ -128,7 +128,6 @@ impl Observed {
     }
 }
 
-/// Why the source of a restore could not be resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum RestoreSourceError {
     /// The API server did not answer, and the next reconcile asks again.
@@ -170,7 +169,7 @@ pub enum PreRestoreBackup {
 struct ParsedRequest<'a> {
     backup: &'a str,
     anyway: bool,
-    /// Start of the outage that the request is limited to. The operator includes it in the request that it recommends.
+    /// Start of the outage during which the request is valid. It is part of the command that the operator recommends.
     outage: Option<Timestamp>,
 }
 
@@ -201,8 +200,8 @@ fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedReque
     }
 }
 
-/// Adds the decryption key Secret `keys` to `source`. Fails if `keys` is `None` and a named backup is encrypted; the
-/// error cites the spec path `place`. For point-in-time recovery, only the store shows whether a key is needed.
+/// Adds the decryption key Secret `keys` to `source`. Fails if the backup is encrypted and `keys` is `None`, with an
+/// error that names the spec field `place`. A point-in-time target is not checked, as only the store knows its backup.
 fn with_decryption_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
@@ -421,7 +420,6 @@ impl RestoreResolver<'_> {
         Ok(known.map_err(|error| RestoreSourceError::from_api_error("list EtcdBackups", &error))?.items)
     }
 
-    /// Returns the state of the backup of the current data that precedes the restore.
     async fn pre_restore_backup(
         &self,
         source: &RestoreSource,
@@ -536,8 +534,8 @@ impl RestoreResolver<'_> {
         found.map_err(|it| RestoreSourceError::from_api_error(&format!("read EtcdCluster {name}"), &it))
     }
 
-    /// Resolves an EtcdBackup without a status, as left by a tool that copies namespaces, by its name in the store.
-    /// Returns `None` if it belongs to another cluster that is bootstrapped, because it may then be pending.
+    /// Resolves an EtcdBackup that lost its status, as in a copied namespace, by assuming that the store has it under
+    /// the same name. Returns `None` if it belongs to another bootstrapped cluster, as it may then still be pending.
     async fn resolve_backup_without_status(
         &self,
         name: &str,

@@ -40,13 +40,13 @@ use crate::{
 pub const RESTORE_CONTAINER: &str = "restore";
 /// The name of the init container that copies an existing data directory.
 pub const COPY_CONTAINER: &str = "copy";
-/// The loopback port on which a temporary etcd serves the copied data directory.
+/// The loopback port on which the restore pod's etcd sidecar serves an imported data directory.
 const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
-/// The pod label with the name of the cluster being backed up. The usual instance label is omitted if the members'
-/// anti-affinity selects it.
+/// The label with the name of the cluster that a backup pod reads. `app.kubernetes.io/instance` cannot be used for
+/// this, because backup pods omit that label if the members' anti-affinity selects it.
 pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
@@ -91,8 +91,8 @@ pub struct BackupPodInputs<'a> {
     pub more: Vec<String>,
 }
 
-/// Returns the pod name for a backup attempt. Without the `-backup` suffix, it could be the name of a member of a
-/// cluster that is named like the backup.
+/// Returns the pod name for a backup attempt. The `-backup` suffix prevents a clash with the member pods of a cluster
+/// that has the same name as the backup.
 #[must_use]
 pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}-backup")
@@ -241,11 +241,10 @@ fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value 
     copy
 }
 
-/// The resource requests of the temporary etcd that serves a copied data directory.
 const ETCD_SIDECAR_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. Its proxy
-/// variables name a closed port, so that it cannot dial the members in that WAL, which may still be running.
+/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. Its HTTP
+/// proxy is set to a closed port, so that it cannot reach the original cluster's members, which may still run.
 fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     let (clients, peers) = (ETCD_SIDECAR_PORT, ETCD_SIDECAR_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));

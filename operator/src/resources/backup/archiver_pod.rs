@@ -27,7 +27,6 @@ use crate::{
 pub(crate) const POD_HASH_ANNOTATION: &str = "etcd.etcd.io/made-from";
 /// The annotation that lets the cluster autoscaler evict the pod. The operator recreates it within seconds.
 const SAFE_TO_EVICT_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
-/// The port of the log archiver's HTTP status endpoint.
 pub(crate) const ARCHIVER_HTTP_PORT: u16 = 8080;
 /// The log archiver's resource requests. Its limits are those of a member.
 const ARCHIVER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
@@ -119,8 +118,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
     agent_labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
 }
 
-/// Adds the labels of a backup pod to the archiver `pod`, for admission policies that require them, or returns `None`
-/// if it has them all. A Service could select these labels, so a readiness gate keeps the pod from becoming ready.
+/// Returns the archiver `pod` with the user labels that backup pods have, because an admission policy may require them.
+/// Also adds a readiness gate, so that no Service routes to the pod. Returns `None` if no label is missing.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels = template::labels_alongside_members(&desired.pod_template, own, &identity.labels());

@@ -1,14 +1,13 @@
 //! An init container for the pre-restore backup pod that checks that the members' image contains `etcdutl`.
 //!
-//! It runs before that backup, so no member is stopped for a restore that cannot work, as with Kubernetes' own etcd
-//! image.
+//! Some images lack `etcdutl`, such as Kubernetes' own etcd image. Checking this early ensures that no member is
+//! stopped for a restore that cannot work.
 
 use serde_json::{Value, json};
 
 use super::agent_pod::ETCDUTL_PATH;
 use crate::resources::pod::restricted_security_context;
 
-/// The name of the init container that checks for `etcdutl`.
 pub(crate) const IMAGE_CHECK_CONTAINER: &str = "etcdutl";
 
 /// Adds an init container that runs `etcdutl version` from `image` to a backup pod.

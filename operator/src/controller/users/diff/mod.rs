@@ -193,7 +193,7 @@ impl AuthChanges {
     }
 }
 
-/// Returns the permissions of these EtcdUsers, by user name.
+/// Returns the permissions that each of the given EtcdUsers should have in etcd, by user name.
 pub fn desired_permissions<'a>(
     users: impl IntoIterator<Item = &'a EtcdUser>,
 ) -> BTreeMap<String, Permissions> {

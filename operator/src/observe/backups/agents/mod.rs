@@ -98,7 +98,7 @@ fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTermin
     container.state.as_ref()?.terminated.as_ref()
 }
 
-/// Whether the pod's agent container is running, and so may be reading from a member.
+/// Whether the pod's backup agent container is running, in which case it may be reading a snapshot from a member.
 pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
     let mut all = pod.status.iter().flat_map(container_statuses);
     all.any(|it| {
@@ -139,7 +139,8 @@ fn container_failure_message(container: &ContainerStatus) -> Option<String> {
     })
 }
 
-/// Whether a message quotes the container runtime's error for an image without etcdutl. Each runtime words it differently.
+/// Whether a message quotes the container runtime's error for an image without etcdutl. Each runtime words it
+/// differently.
 pub(crate) fn is_missing_etcdutl_error(message: &str) -> bool {
     message.contains(ETCDUTL_PATH)
         && ["no such file", "not found"].iter().any(|it| message.contains(it))

@@ -14,8 +14,8 @@ use crate::{
 /// Once the sidecar has restarted more often than this, its last exit is reported even while it is running again.
 const MAX_SIDECAR_RESTARTS: i32 = 2;
 
-/// Log fragments that show that etcd 3.6 found v2 keys. The first is for keys in the WAL, and is a stack frame because
-/// the error message itself is cut off. The second is for keys in a Raft snapshot.
+/// Log fragments that show that etcd 3.6 found v2 keys: in the WAL (first fragment) or in a Raft snapshot (second). The
+/// first matches a stack frame, because the termination message is too short to include the error itself.
 const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
 /// Returns why the etcd sidecar last exited. Returns `None` if the agent container has finished, or if the sidecar is

@@ -40,12 +40,11 @@ pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
     labels
 }
 
-/// Returns the labels for a pod that runs alongside the members.
+/// Returns the labels for a backup, restore or log archiver pod that runs at the same time as the members.
 ///
-/// Of the user's labels, only those that a mesh or policy may require are kept. With a label such as `app`, the user's
-/// PodDisruptionBudget would count the pod as an unready member and block drains. Labels that the members'
-/// anti-affinity selects are dropped too, even the operator's own, or the pod and the members would keep each other off
-/// their nodes.
+/// Keeps only those user labels that a service mesh or policy may require. With a label such as `app`, the user's
+/// PodDisruptionBudget would count the pod as an unready member and block drains. Also drops every label that the
+/// members' anti-affinity selects, because the pod could then not share a node with a member.
 pub(super) fn labels_alongside_members(
     template: &PodTemplate,
     own: Labels,
@@ -95,13 +94,12 @@ pub(super) fn labels_for_ready_pod(
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 
-/// Whether a label configures how a service mesh treats a pod.
 pub(crate) fn is_mesh_label(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
-/// Whether a label is meant for a tool, judging by its domain prefix. `app.kubernetes.io` and `helm.sh` do not count,
-/// because they are general-purpose selector labels.
+/// Whether a label key has a domain prefix, which suggests that a tool such as a service mesh reads it.
+/// `app.kubernetes.io` and `helm.sh` do not count, because those labels are commonly used in selectors.
 fn is_tool_label(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
@@ -175,8 +173,7 @@ pub(super) fn restore_pod_affinity(
     Some(affinity)
 }
 
-/// Turns the members' required node affinity into a preference. It cannot be required, because the backup volume may be
-/// on another node.
+/// Converts the members' required node affinity into a preferred one, because the backup volume may be on another node.
 pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
     let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
