@@ -22,7 +22,6 @@ pub(super) struct Command {
     pub(super) caller: Option<AuthInfo>,
 }
 
-/// The operation of a replicated [`Command`].
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(super) enum Op {
     #[prost(message, tag = "2")]
@@ -47,8 +46,8 @@ pub(super) enum Op {
     /// Sets the cluster version, as decided by the leader.
     #[prost(string, tag = "11")]
     ClusterVersion(String),
-    /// Pads the database to this many bytes, as if clients had written them. A value of 0 deletes and compacts the
-    /// padding. Real etcd has no such operation.
+    /// Grows the database to this many bytes with synthetic data. A value of 0 deletes and compacts that data. Real
+    /// etcd has no such operation.
     #[prost(int64, tag = "12")]
     Grow(i64),
     /// Enables a downgrade to this version, or cancels the downgrade if empty.
@@ -114,7 +113,7 @@ pub(super) struct StateDump {
     pub(super) versions: Vec<VersionDump>,
     #[prost(message, repeated, tag = "7")]
     pub(super) leases: Vec<LeaseDump>,
-    /// The IDs of members with a NOSPACE alarm. `corrupt` lists those with a CORRUPT alarm.
+    /// The IDs of members with a NOSPACE alarm.
     #[prost(uint64, repeated, tag = "8")]
     pub(super) no_space: Vec<u64>,
     #[prost(uint64, repeated, tag = "9")]

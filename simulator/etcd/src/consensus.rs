@@ -16,7 +16,6 @@ use super::{
 /// The maximum size of a Raft append message. Larger batches are split.
 const MAX_MESSAGE_BYTES: u64 = 512 * 1024;
 
-/// The Raft node of one member.
 pub(super) struct Consensus {
     node: RawNode<RaftLog>,
     dir: Dir,
@@ -89,7 +88,7 @@ impl Consensus {
         consensus
     }
 
-    /// Makes [`Self::written_commit_index`] return the current commit index. Call it if this process created the log.
+    /// Records that this process created the log, so its commit index counts for [`Self::written_commit_index`].
     pub(super) fn mark_log_created(&mut self) {
         self.written_commit = self.commit_index();
     }
@@ -142,8 +141,8 @@ impl Consensus {
         Ok(())
     }
 
-    /// Detects lost entries before raft-rs panics on them, as etcd's Raft does. A real panic would end the whole
-    /// simulation.
+    /// Fails if `message` shows that this member has lost log entries. Both etcd and raft-rs panic in that case, and a
+    /// panic in raft-rs would end the whole simulation.
     fn check_for_lost_log(&self, message: &Message) -> Result<(), RaftPanic> {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
@@ -186,7 +185,6 @@ impl Consensus {
         self.node.report_snapshot(peer, status);
     }
 
-    /// Applies a committed membership change to Raft's configuration.
     pub(super) fn apply_change(&mut self, change: &ConfChange) {
         self.node
             .apply_conf_change(change)
@@ -194,7 +192,6 @@ impl Consensus {
         self.set_seeded_election_timeout();
     }
 
-    /// Notifies Raft that all entries up to `index` are applied.
     pub(super) fn advance_applied(&mut self, index: u64) {
         self.node.advance_apply_to(index);
     }
@@ -269,12 +266,10 @@ impl Consensus {
             })
     }
 
-    /// Sets the snapshot to send to followers that need compacted entries.
     pub(super) fn set_outgoing_snapshot(&mut self, snapshot: Option<Snapshot>) {
         self.node.mut_store().set_outgoing_snapshot(snapshot);
     }
 
-    /// Returns the index of the snapshot prepared for lagging followers, if any.
     pub(super) fn outgoing_snapshot_index(&self) -> Option<u64> {
         let snapshot = self.node.store().outgoing_snapshot()?;
         Some(snapshot.get_metadata().index)

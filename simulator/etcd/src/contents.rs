@@ -15,7 +15,7 @@ pub struct DataDirSummary {
     pub cluster: u64,
     /// The last entry that the member knows to be committed.
     pub committed: LogEntryId,
-    /// Whether the volume was rolled back, and its log has not yet regained the commit index that it had before.
+    /// Whether the volume was rolled back to a snapshot and its commit index is still lower than before the rollback.
     pub is_rolled_back: bool,
 }
 

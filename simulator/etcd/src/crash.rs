@@ -9,7 +9,6 @@ use super::version::Version;
 
 pub(super) const PANIC_EXIT_CODE: i32 = 2;
 
-/// The cause of an etcd panic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Crash {
     /// The leader's commit index is beyond the end of this member's log, so data was lost.

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 
 use super::{raft_log::RaftLog, version::Version};
 
-/// The duration of a sync on a healthy disk.
 const DEFAULT_SYNC_DELAY: Duration = Duration::from_micros(1500);
 
 /// A simulated disk. Clones share the same contents.
@@ -67,7 +66,6 @@ impl DataDir {
     }
 }
 
-/// The IDs of the member and cluster that own a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DataDirIdentity {
     pub(super) member: u64,
@@ -188,8 +186,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// Returns the disk as it appears before a hash check, with silent database corruption removed. The result is an
-    /// independent copy if there was such corruption, and otherwise shares this disk's contents.
+    /// Returns this disk without the bit flips in its databases, which only a hash check would detect. The result is an
+    /// independent copy if there were bit flips, and otherwise shares this disk's contents.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {
@@ -221,8 +219,8 @@ pub(super) struct Dir {
 }
 
 impl Dir {
-    /// Returns the data directory at the absolute `path`, on the disk in `disks` whose mount path is its longest
-    /// prefix. Uses a new private disk if no mount contains `path`.
+    /// Returns the data directory at the absolute `path`. `disks` is keyed by mount path, and the innermost mount that
+    /// contains `path` is used. If no mount contains it, the directory is on a new, empty disk.
     pub(super) fn locate(disks: &BTreeMap<String, Disk>, path: &str) -> Self {
         let inside = |mount: &str| {
             let rest = path.strip_prefix(mount.trim_end_matches('/'))?;

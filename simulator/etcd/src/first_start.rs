@@ -26,7 +26,7 @@ use crate::{
 /// The peer URLs in `--initial-cluster`, by member name.
 type InitialCluster = BTreeMap<String, Vec<Url>>;
 
-/// How long a member of a new cluster waits for each peer to say whether this member has started before.
+/// The per-peer timeout for the check that a bootstrapping member has not already been bootstrapped.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,7 +12,6 @@ use super::failure::Failure;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
     Add(PbMember),
-    /// Turns a learner into a voter.
     Promote(u64),
     /// Removes a member permanently.
     Remove(u64),
@@ -62,7 +61,6 @@ impl Membership {
         self.get(id).is_some_and(|member| member.is_learner)
     }
 
-    /// Returns the Raft configuration (voters and learners) for these members.
     pub(super) fn conf_state(&self) -> ConfState {
         let ids = |learner: bool| {
             let members = self.members.values().filter(move |member| member.is_learner == learner);
@@ -146,20 +144,20 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether the started voters would still form a quorum after a voter is added.
+    /// Whether the voters that have ever started would still form a quorum after a voter is added.
     pub(super) fn can_add_voter(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
 
-    /// Whether the started voters would still form a quorum after voter `id` is removed.
+    /// Whether the voters that have ever started would still form a quorum after voter `id` is removed.
     pub(super) fn can_remove_voter(&self, id: u64) -> bool {
         let (voters, started) = self.count_voters(Some(id));
         started >= quorum(voters)
     }
 
-    /// Whether the started voters would form a quorum after a started learner is promoted.
+    /// Whether the voters that have ever started would form a quorum after a started learner is promoted.
     pub(super) fn can_promote_learner(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         started + 1 >= quorum(voters + 1)

@@ -24,7 +24,6 @@ use super::{
 use crate::{state::ALARM_CORRUPT, status_snapshot::StatusSnapshot};
 
 const MAX_LOG_LINES: usize = 200;
-/// Maximum number of trailing log lines included in an [`Exit`].
 const MAX_EXIT_LOG_LINES: usize = 40;
 
 /// The exit code and final log output of an etcd process.
@@ -134,9 +133,9 @@ struct SharedProcessState {
     calls: Mutex<BTreeMap<&'static str, u64>>,
     /// Current contents of mounted ConfigMap and Secret files, by absolute path.
     files: Mutex<BTreeMap<String, Vec<u8>>>,
-    /// Contents of the mounted files when the process started.
     first_files: BTreeMap<String, Vec<u8>>,
-    /// Set once the server serves clients. Weak, so that the handle does not keep a killed host's server alive.
+    /// The server, once it serves clients. The reference is weak, so that the handle does not keep a killed host's
+    /// server alive.
     server: OnceLock<Weak<Server>>,
 }
 
@@ -177,7 +176,6 @@ pub(super) enum LogLevel {
 }
 
 impl Process {
-    /// Creates a process on `host`, and the handle that controls it.
     pub(super) fn new(
         net: Arc<dyn Net>,
         resolver: Arc<dyn Resolve>,
@@ -224,7 +222,7 @@ impl Process {
         *self.shared.calls.lock().entry(method).or_default() += 1;
     }
 
-    /// Makes the server accessible through the [`Running`].
+    /// Stores `server`, so that the [`Running`] handle of this process can query it.
     pub(super) fn register_server(&self, server: &Arc<Server>) {
         // A process starts one server.
         let _ = self.shared.server.set(Arc::downgrade(server));
@@ -294,7 +292,6 @@ impl Process {
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
-    /// Reads a mounted file as it was when the process started.
     pub(super) fn read_initial_file(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.shared.first_files.get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
@@ -352,7 +349,6 @@ impl Process {
         self.peer_tls.get()?.as_ref()
     }
 
-    /// Opens a connection to another member.
     pub(super) async fn connect_to_peer(&self, url: &Url) -> std::io::Result<Stream> {
         let stream = self.connect(url.host(), url.port()).await?;
         if url.is_secure() {

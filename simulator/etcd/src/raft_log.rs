@@ -17,7 +17,7 @@ pub(super) struct RaftLog {
     snapshot: Snapshot,
     /// Snapshot to send to followers that need compacted entries.
     outgoing: Option<Snapshot>,
-    /// The configuration that raft starts with; set when the log is opened.
+    /// The voters and learners that Raft starts with. Set when the log is opened.
     conf_state: ConfState,
 }
 
@@ -81,7 +81,6 @@ impl RaftLog {
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
     }
 
-    /// Committed entries after the snapshot, for replay.
     pub(super) fn committed_after_snapshot(&self) -> Vec<Entry> {
         let from = index_and_term(&self.snapshot).0;
         let committed = self.hard_state.commit;

@@ -40,7 +40,8 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 enum StartupError {
     /// An ordinary startup error: a fatal log line and exit code 1.
     Refused(String),
-    /// The cluster has this newer minor version, so the member exits with "invalid downgrade".
+    /// The cluster's version, given here, is a later minor release than the member's. The member exits with "invalid
+    /// downgrade".
     LeftBehind(Version),
     Crashed(Crash),
     /// The member joined the cluster, but its client listener failed.

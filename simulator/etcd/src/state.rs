@@ -45,7 +45,7 @@ pub(super) struct ReplicatedState {
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
     /// Whether the cluster version was downgraded since the last snapshot. This forces a snapshot, because the older
-    /// release has different rules for log entries. Replaying the downgrade from the log also sets this flag
+    /// release has different rules for log entries. The flag is also set when the downgrade entry is replayed
     /// (`ClusterVersionSet` in etcd's `apply.go`).
     pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.

@@ -128,8 +128,8 @@ pub struct Quirks {
     pub names_the_bootstrap: bool,
     /// Whether Maintenance responses include the storage version, the quota and the hash revision.
     pub tells_storage: bool,
-    /// Whether enabling auth also protects these calls: reading members, status, alarms and leases then requires
-    /// authentication, and compaction requires root.
+    /// Whether, with auth enabled, reading members, status, alarms and leases requires authentication, and compaction
+    /// requires the root role.
     pub asks_who_looks: bool,
     /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,

@@ -313,7 +313,7 @@ async fn active_faults_are_reported(net: AnyNet) {
     assert!(net.is_whole(), "a removed host must not count as a fault");
 }
 
-/// Only the simulated network can add latency and report reachability.
+/// Runs only on the simulated network, because the loopback network cannot add latency or report reachability.
 #[test]
 fn reachability_reflects_faults() {
     simulate(1, async |simulation| {

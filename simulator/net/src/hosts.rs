@@ -1,4 +1,5 @@
-//! The host table used by both networks: IDs, addresses, boots, pause state and root tasks.
+//! The host table of the simulated and the loopback network: IDs, addresses, pause state and tasks. A *boot* is one run
+//! of a host, from its start until it is killed.
 //!
 //! Invariants: host IDs are never reused. A released address is reused only after all other free ones. Tasks of an
 //! earlier boot are never polled again.
@@ -18,7 +19,7 @@ use tokio::task::AbortHandle;
 
 use super::{BoxFuture, HostId};
 
-/// One incarnation of a host, from its start until it is killed.
+/// One run of a host, from its start until it is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Boot {
     pub(super) host: HostId,
@@ -118,7 +119,7 @@ impl Hosts {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Ends the host's current boot and aborts its root tasks.
+    /// Aborts the tasks spawned directly on the host, and starts a new [`Boot`].
     pub(super) fn end_boot(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();
@@ -170,7 +171,7 @@ impl Hosts {
         RunState::Paused
     }
 
-    /// Wraps a task so that it suspends while the host is paused, and ends when `boot` does.
+    /// Wraps a task so that it suspends while its host is paused, and ends when the host is killed.
     pub(super) fn wrap_task(&self, boot: Boot, task: BoxFuture<()>) -> HostTask {
         HostTask { hosts: self.clone(), boot, task }
     }

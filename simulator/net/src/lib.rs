@@ -82,7 +82,7 @@ pub trait Net: Send + Sync {
     /// Spawns a task on the host. The task is aborted when the host is killed.
     fn spawn(&self, host: HostId, task: BoxFuture<()>);
 
-    /// Immediately ends all tasks and connections of the host. Spawning on it afterwards starts its next boot.
+    /// Immediately ends all tasks and connections of the host. Spawning a task on it afterwards restarts it.
     fn kill(&self, host: HostId, death: Death);
 
     /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
@@ -106,7 +106,7 @@ pub trait Net: Send + Sync {
     }
 
     /// Starts (`true`) or ends a period in which the caller injects no faults, so hosts may skip heartbeats to save
-    /// work. Hosts may be up to five seconds late in detecting a fault in the first five seconds after the period.
+    /// work. If a fault occurs within five seconds after the period ends, hosts may detect it up to five seconds late.
     fn rest(&self, _rests: bool) {}
 
     /// Whether a fault-free period was declared with [`Net::rest`].

@@ -8,7 +8,6 @@ use crate::net::Resolve;
 pub(super) struct HostsFile {
     /// The pod's FQDN and IP address.
     pub(super) own: Option<(String, IpAddr)>,
-    /// The resolver for all other names.
     pub(super) dns: Arc<dyn Resolve>,
 }
 

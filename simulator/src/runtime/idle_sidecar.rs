@@ -8,7 +8,6 @@ use tokio::sync::Notify;
 use super::Process;
 use crate::net::BoxFuture;
 
-/// A program that waits for SIGTERM.
 #[derive(Default)]
 pub(super) struct IdleSidecar(Arc<Notify>);
 

@@ -33,7 +33,7 @@ pub struct EtcdImages {
     pub clock: Clock,
     /// The trace to which the members log.
     pub trace: Trace,
-    /// The seed from which each container start derives its own.
+    /// The seed from which the seed of each started member is derived.
     pub seed: Seed,
     /// The etcd versions in the registry. If empty, all versions are available.
     pub versions: Vec<Version>,
@@ -98,8 +98,8 @@ impl EtcdImages {
     }
 }
 
-/// Returns etcd's command line, or an error if the container runs another command. Like the official image, this one
-/// has a default command but no entrypoint, so a container that sets only `args` must start them with `etcd`.
+/// Returns etcd's command line, or an error if the container runs another command. The official image has a default
+/// command but no entrypoint, so if a container sets only `args`, the first must be `etcd`.
 fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     const COMMAND: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {

@@ -256,7 +256,7 @@ impl SimRuntime {
     }
 
     /// Returns the probe's HTTP status without using the network, if no fault is active and the program can predict it.
-    /// This covers most probes, and saves a connection and often a Raft round for each.
+    /// Most probes take this shortcut, which saves a connection and often a Raft round trip.
     fn predict_probe_status(
         &self,
         inner: &RuntimeState,

@@ -66,7 +66,7 @@ pub trait Process: Send {
         None
     }
 
-    /// Returns the files that the process left in the pod's `emptyDir` volumes, keyed by absolute path.
+    /// Returns the files that the process wrote to the pod's `emptyDir` volumes, keyed by absolute path.
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
         BTreeMap::new()
     }

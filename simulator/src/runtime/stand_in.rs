@@ -6,8 +6,8 @@ use super::Images;
 pub enum StandIn {
     /// The container idles until it is terminated.
     Idles,
-    /// The container runs this program. It sees no persistent volumes, but can leave files for later containers of the
-    /// pod.
+    /// The container runs this program. It sees no persistent volumes, but later containers of the pod can read the
+    /// files that it writes to `emptyDir` volumes.
     Prepares(Box<dyn Images>),
 }
 

@@ -63,7 +63,6 @@ pub(super) fn mounted_files(container: &Container) -> BTreeMap<String, Vec<u8>> 
     files
 }
 
-/// Returns the files of one mount, with `mount` prepended to each name.
 pub(super) fn with_absolute_paths<'a>(
     mount: &'a str,
     files: &'a BTreeMap<String, Vec<u8>>,

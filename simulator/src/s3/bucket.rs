@@ -12,7 +12,6 @@ use http::{
 use jiff::{Timestamp, tz::TimeZone};
 use sha2::{Digest, Sha256};
 
-/// The maximum number of objects in one list response.
 const MAX_LIST_KEYS: usize = 1000;
 
 type Query = BTreeMap<String, String>;

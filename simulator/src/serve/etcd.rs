@@ -16,7 +16,6 @@ use crate::{
 
 /// The default etcd version: the newest one whose real behavior has been recorded.
 const DEFAULT_VERSION: Version = Version::new(3, 6, 16);
-/// The maximum number of members in a standalone cluster.
 const MAX_MEMBERS: u8 = 9;
 
 /// The size and version of a standalone etcd cluster, written on the command line as `3` or `3@3.5.21`.
@@ -57,7 +56,6 @@ impl fmt::Display for ClusterSpec {
     }
 }
 
-/// The name and exit status of a member that has exited.
 pub(super) struct ExitedMember {
     pub(super) name: String,
     pub(super) exit: Exit,

@@ -21,7 +21,6 @@ pub struct HostsFileError {
     source: io::Error,
 }
 
-/// The addresses of each name in cluster DNS.
 type DnsRecords = BTreeMap<String, BTreeSet<IpAddr>>;
 
 /// The generated hosts file, which is deleted on drop.

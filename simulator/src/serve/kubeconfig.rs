@@ -80,7 +80,7 @@ impl TemporaryKubeconfig {
     }
 }
 
-/// Whether the kubeconfig at `path` points to a server that accepts connections and whose address is not `own`.
+/// Whether the kubeconfig at `path` belongs to another running server. `own` is the address of this server.
 fn is_in_use(path: &Path, own: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
     let server =

@@ -85,7 +85,6 @@ pub async fn run_member(
     }
 }
 
-/// Resolves names with this machine's system resolver.
 struct SystemResolver;
 
 impl Resolve for SystemResolver {
@@ -96,7 +95,8 @@ impl Resolve for SystemResolver {
     }
 }
 
-/// Prints each log line once. It holds the lines of the previous poll, because successive polls overlap.
+/// Prints the member's new log lines. Each poll returns the recent lines again, so the last result is kept to skip
+/// them.
 #[derive(Default)]
 struct LogPrinter(Vec<String>);
 

@@ -35,7 +35,6 @@ use crate::{
     world::{Platform, SimWorld, WorldOptions},
 };
 
-/// The maximum number of trace lines kept in memory.
 const MAX_TRACE_LINES: usize = 10_000;
 
 /// The interval at which new trace lines are printed and the hosts file is updated.

@@ -48,10 +48,8 @@ pub(super) type AgentInterceptorSlot = Arc<OnceLock<Arc<dyn Interceptor>>>;
 /// A function that wraps or replaces the volume that an agent sees at a mount path.
 pub type VolumeWrapper = dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
 
-/// The optional [`VolumeWrapper`] applied to the volumes of all agent pods.
 pub(super) type VolumeWrapperSlot = Arc<OnceLock<Arc<VolumeWrapper>>>;
 
-/// Provides the etcd images and the operator's agent image.
 pub(super) struct EtcdAndAgentImages {
     pub(super) etcd: EtcdImages,
     pub(super) net: Arc<dyn Net>,

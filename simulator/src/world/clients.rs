@@ -22,7 +22,6 @@ use super::{
     interceptor::CallDestination,
 };
 
-/// The parameters for building a Kubernetes client on a simulated host.
 pub(super) struct KubeClientParams<'a> {
     pub(super) connector: Connector,
     /// `HOST:PORT` of the API server.

@@ -20,7 +20,7 @@ use tower::Service;
 use super::resolver::WorldResolver;
 use crate::net::{HostId, Net, Stream};
 
-/// The default connect timeout. One is needed because a lost node never responds.
+/// The default connect timeout. Without a timeout, connecting to a lost node would hang forever.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens connections from one simulated host, with name resolution, a timeout and optional TLS.

@@ -17,7 +17,6 @@ use super::interceptor::{
     CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
 };
 
-/// A callback that kills the calling process.
 pub(super) type KillCallback = Arc<dyn Fn() + Send + Sync>;
 
 /// An interceptor, together with the callback that kills the process it intercepts.
@@ -51,7 +50,6 @@ pub(super) struct InterceptService<S> {
 /// A boxed response body for both the Kubernetes and the etcd client.
 pub(super) type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
-/// A request body that can be built from bytes.
 pub(super) trait BodyFromBytes {
     fn from_bytes(bytes: Bytes) -> Self;
 }

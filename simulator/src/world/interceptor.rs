@@ -17,7 +17,7 @@ pub struct OutgoingCall {
     pub to: CallDestination,
     /// The call's name, such as `PATCH statefulsets/scale` or `MemberAdd`.
     pub name: String,
-    /// Path and query.
+    /// The path and query string of the request URI.
     pub path: String,
     /// Whether the call modifies state.
     pub writes: bool,

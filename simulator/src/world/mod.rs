@@ -111,9 +111,9 @@ pub struct RuntimeContext {
     pub resolver: Arc<dyn Resolve>,
     /// The resolver that also routes Service addresses to endpoints.
     pub names: WorldResolver,
-    /// The runtime notifies this when it has new container events for the kubelet.
+    /// Wakes the kubelets. The container runtime notifies it when it has new container events.
     pub wake: Arc<Notify>,
-    /// Enforces NetworkPolicies. It needs the addresses that probes come from.
+    /// The firewall that enforces NetworkPolicies. The runtime registers the addresses that probes come from with it.
     pub firewall: Arc<Mutex<Firewall>>,
 }
 
@@ -131,7 +131,6 @@ struct Shared {
     api_host: HostId,
     plane: Arc<Mutex<ControlPlane>>,
     runtime: control_plane::SharedRuntime,
-    /// Wakes the task that drives the control plane.
     wake: Arc<Notify>,
     driver: AbortHandle,
     /// Whether the controllers and kubelets are paused.

@@ -38,7 +38,6 @@ pub struct Operator {
     counter: CallCounter,
     stop: Arc<watch::Sender<bool>>,
     ended: Arc<Mutex<Option<OperatorExit>>>,
-    /// Notified each time the operator is killed.
     killed: Arc<Notify>,
     interceptor: Option<Arc<dyn Interceptor>>,
 }
@@ -127,7 +126,7 @@ impl Operator {
         Ok(replica)
     }
 
-    /// Creates a `Backend` whose calls are counted and intercepted as the operator's own.
+    /// Creates Kubernetes and etcd clients (a `Backend`) that share the operator's call counter and interceptor.
     #[must_use]
     pub fn backend(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());

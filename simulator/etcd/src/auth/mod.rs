@@ -20,7 +20,7 @@ use ranges::covers_range;
 /// The name of the user and the role that have all permissions.
 const ROOT: &str = "root";
 
-/// The read permission type of `authpb`. Values above the write type grant both read and write.
+/// The read permission type of `authpb`. Write is 1, and any greater value grants both read and write.
 const PERMISSION_READ: i32 = 0;
 const PERMISSION_WRITE: i32 = 1;
 
@@ -33,7 +33,6 @@ pub(super) struct AuthInfo {
     pub(super) revision: u64,
 }
 
-/// The users, roles and login tokens, and whether authentication is enabled.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct AuthStore {
     #[prost(bool, tag = "1")]
@@ -51,7 +50,7 @@ pub(super) struct AuthStore {
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct User {
-    /// `None` for a user who authenticates only by certificate.
+    /// The password, or `None` for a user who authenticates only by certificate.
     #[prost(string, optional, tag = "1")]
     password: Option<String>,
     /// The names of the user's roles, sorted.
@@ -61,12 +60,11 @@ struct User {
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Role {
-    /// Sorted by the start key of each range.
+    /// The role's permissions, sorted by the start key of their range.
     #[prost(message, repeated, tag = "1")]
     permissions: Vec<Permission>,
 }
 
-/// Access to a range of keys.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Permission {
     #[prost(int32, tag = "1")]

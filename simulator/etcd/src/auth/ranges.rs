@@ -13,7 +13,6 @@ fn exclusive_end(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Whether every key in the range is covered by one of `permissions`.
 pub(super) fn covers_range<'a>(
     permissions: impl Iterator<Item = &'a Permission>,
     key: &[u8],

@@ -67,7 +67,6 @@ const FLAGS_ADDED_IN_3_6: &[&str] = &[
     "warning-apply-duration", "warning-unary-request-duration", "watch-progress-notify-interval"
 ];
 
-/// Boolean flags, which need no value.
 #[rustfmt::skip]
 const BOOLEAN_FLAGS: &[&str] = &[
     "auto-tls", "client-cert-auth", "discovery-insecure-skip-tls-verify",
@@ -143,7 +142,7 @@ pub(super) fn parse(
     Ok(values)
 }
 
-/// Adds `ETCD_*` variables for flags that the command line does not set.
+/// Fills in the flags that the command line does not set from `ETCD_*` environment variables.
 pub(super) fn add_environment(
     values: &mut BTreeMap<String, String>,
     environment: &BTreeMap<String, String>,

@@ -45,7 +45,6 @@ const UNMODELLED_FLAGS: &[&str] = &[
 /// The level names of zap, etcd's logger. They are case-insensitive.
 const LOG_LEVELS: &[&str] = &["debug", "info", "warn", "error", "dpanic", "panic", "fatal"];
 
-/// The parsed configuration of one etcd member.
 #[derive(Clone, Debug)]
 pub(super) struct Config {
     pub(super) name: String,
@@ -323,8 +322,8 @@ impl FlagValues {
             || self.get_bool("experimental-compact-hash-check-enabled", false)
     }
 
-    /// Returns a positive duration flag, under its stable or `experimental-` name. Configuration files give durations
-    /// in nanoseconds.
+    /// Returns the duration that `--NAME` or `--experimental-NAME` sets, if it is positive. Configuration files give
+    /// durations in nanoseconds.
     fn get_duration(&self, name: &str) -> Option<Duration> {
         let experimental = || self.values.get(&format!("experimental-{name}"));
         let text = self.values.get(name).or_else(experimental)?;

@@ -28,7 +28,7 @@ impl FlagValues {
         Some(self.get_string(name, "")).filter(|path| !path.is_empty())
     }
 
-    /// Returns the TLS files for the client port if the flag `prefix` is empty, or for the peer port if it is `peer-`.
+    /// Returns the TLS file paths of one port. `prefix` is `""` for the client port and `"peer-"` for the peer port.
     pub(super) fn server_tls(&self, prefix: &str) -> Option<ServerTls> {
         let file = |name: &str| self.get_path(&format!("{prefix}{name}"));
         let verifies_clients = self.get_bool(&format!("{prefix}client-cert-auth"), false);

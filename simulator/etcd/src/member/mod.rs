@@ -35,7 +35,6 @@ use ticks::TickSchedule;
 pub(super) use apply::{decode_change, decode_command, encode_change};
 pub(super) use snapshots::{decode_snapshot, encode_snapshot};
 
-/// Receives the response to a request.
 pub(super) type Answer<T> = oneshot::Receiver<Result<T, Failure>>;
 type ResponseSender<T> = oneshot::Sender<Result<T, Failure>>;
 
@@ -51,7 +50,8 @@ pub(super) struct Member {
     /// The commit index replayed from disk at startup. Cleared when the next entry is applied.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// Whether `Op::Grow` was applied since the last snapshot. The padding is not in the log, so this forces one.
+    /// Whether `Op::Grow` was applied since the last snapshot. Forces a snapshot, because the synthetic data that it
+    /// adds is not in the log.
     has_grown: bool,
     allocated: i64,
     format: Option<Version>,
@@ -84,23 +84,21 @@ struct Leadership {
     elected_at: Duration,
 }
 
-/// Side effects that the member's driver must carry out.
+/// Side effects that the `Server` must carry out for the member.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
     pub(super) messages: Vec<Message>,
     /// Whether the membership or a member's URLs changed.
     pub(super) members_changed: bool,
-    /// Whether the leader changed or was lost.
     pub(super) leader_changed: bool,
     /// Whether the store has a new revision.
     pub(super) revised: bool,
-    /// The duration of a sync that has started. The driver calls `Member::synced` after it.
+    /// The duration of a disk sync that has just started. The `Server` must notify the member when it has elapsed.
     pub(super) sync: Option<Duration>,
     /// Whether a write exceeded this member's quota while no NOSPACE alarm is active.
     pub(super) full: bool,
     /// The reason why the process must exit, if any.
     pub(super) end: Option<End>,
-    /// Lines to add to the trace.
     pub(super) lines: Vec<String>,
 }
 
@@ -118,7 +116,6 @@ pub(super) enum End {
     LeftBehind(Version),
 }
 
-/// The inputs of [`Member::start`].
 pub(super) struct Beginning {
     pub(super) id: u64,
     pub(super) version: Version,
@@ -226,14 +223,14 @@ impl Member {
 
     /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
     ///
-    /// Until a restarted process reaches a quorum, the first is 0 and the second is the commit index in its log, which
-    /// may be behind its database.
+    /// Until a restarted member reaches a quorum, the committed gauge is 0. The applied gauge is then the commit index
+    /// replayed from the log, which may be behind the database.
     pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)
     }
 
-    /// Syncs the log on a clean shutdown.
+    /// Makes the latest commit index durable, as a clean shutdown does.
     pub(super) fn sync_log(&mut self) {
         self.dir.update(DataDir::mark_synced);
     }
@@ -243,7 +240,6 @@ impl Member {
         self.format.filter(|_| self.quirks().tells_storage)
     }
 
-    /// Returns the size of the database file in bytes.
     pub(super) fn db_size(&self) -> i64 {
         self.allocated
     }

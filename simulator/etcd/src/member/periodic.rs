@@ -10,7 +10,6 @@ use etcd_client::proto::PbLeaseRevokeRequest;
 use super::Member;
 use crate::{command::Op, config::Config, failure::Failure, version::Version};
 
-/// Interval between the leader's checks of the members' etcd versions.
 pub(super) const VERSION_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Cluster version assumed until the versions of all members are known.
@@ -45,7 +44,6 @@ impl Member {
         self.raft.skip_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }
 
-    /// Returns the number of peers with an active stream.
     pub(crate) fn active_peer_count(&self) -> usize {
         self.links.len()
     }
@@ -81,7 +79,8 @@ impl Member {
         self.state.cluster_version.as_ref()?.parse().ok()
     }
 
-    /// Updates the database's storage version to match the cluster version. Runs periodically, so it lags behind.
+    /// Updates the database's storage version to match the cluster version. This runs periodically, so the storage
+    /// version changes some time after the cluster version.
     fn update_storage_version(&mut self) {
         let format = self.cluster_version();
         let format =

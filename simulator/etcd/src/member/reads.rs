@@ -1,6 +1,6 @@
 //! Linearizable reads, using Raft's ReadIndex: get the commit index from the leader, then wait until it is applied.
 //!
-//! Invariants: a read completes only once an index confirmed during that read has been applied.
+//! Invariants: a read completes only after the member has applied a read index that was confirmed after the read began.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,7 +10,6 @@ use tokio::sync::oneshot;
 use super::{Answer, Member, ResponseSender};
 use crate::failure::Failure;
 
-/// Delay before an unconfirmed ReadIndex request is resent.
 const READ_INDEX_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Linearizable reads that are waiting for a read index, or for it to be applied.

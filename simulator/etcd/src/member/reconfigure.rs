@@ -17,7 +17,6 @@ const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(5);
 const LEARNER_READY_PERCENT: u64 = 90;
 
 impl Member {
-    /// Checks that a voter or learner can be added now.
     pub(crate) fn may_add(&self, learner: bool, now: Duration) -> Result<(), Failure> {
         if !self.config.strict_reconfig {
             return Ok(());

@@ -1,8 +1,8 @@
 //! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
-//! The leader of a quiet cluster sends only every fifth heartbeat, and none while the whole simulation is idle. To
-//! compensate, followers extend their election timeout by half of the time that this adds between heartbeats. They
-//! still notice immediately if the leader's process dies.
+//! A cluster is *quiet* while it exchanges only heartbeats, reads and writes. Its leader then sends only every fifth
+//! heartbeat, and none while the whole simulation is idle. To compensate, followers add half of the extra gap between
+//! heartbeats to their election timeout. They still notice immediately if the leader's process dies.
 //!
 //! Invariants: unless the process was frozen, Raft sees every tick, in order, before any later event.
 
@@ -13,9 +13,9 @@ use raft::eraftpb::{Message, MessageType};
 use super::{Member, periodic::VERSION_CHECK_INTERVAL};
 use crate::membership::quorum;
 
-/// The reduced heartbeat interval of a quiet cluster.
+/// The longer heartbeat interval that a leader uses in a stable cluster, to save simulation work.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
-/// A cluster counts as quiet after this long with only routine messages.
+/// How long a cluster must exchange only heartbeats, reads and writes before its leader starts to skip heartbeats.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// The number of ticks between wake-ups of a member that has no timer pending.
 const IDLE_WAKE_TICKS: u64 = 50;
@@ -23,14 +23,12 @@ const IDLE_WAKE_TICKS: u64 = 50;
 #[derive(Debug)]
 pub(super) struct TickSchedule {
     heartbeat: Duration,
-    /// The time of the last tick.
     last: Duration,
     /// The number of ticks until the planned wake-up. If the member wakes later than that, its process was frozen.
     planned: u64,
     count: u64,
-    /// The time of the last non-routine message or link change.
+    /// The time of the last peer connection change, or of the last message that was not a heartbeat, read or write.
     busy_at: Duration,
-    /// The time of the last message from the leader.
     leader_seen_at: Duration,
     /// Ticks up to this time do not count towards the election timeout.
     grace_until: Duration,
@@ -96,7 +94,6 @@ impl TickSchedule {
 }
 
 impl Member {
-    /// Runs all ticks that are due at `now`.
     pub(crate) fn pass_time(&mut self, now: Duration) {
         if self.stopped {
             // No ticks are due, but the driver computes the next wake-up from the last tick.
@@ -120,8 +117,8 @@ impl Member {
         }
     }
 
-    /// Whether heartbeats can be skipped. The simulation must be idle, and this member must either lead a quiet cluster
-    /// or be connected to the leader.
+    /// Whether heartbeats can be skipped. The simulation must be idle. A leader also needs [`Self::is_quiet`], and any
+    /// other member needs a connection to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
             true => self.is_quiet(now),
@@ -130,7 +127,7 @@ impl Member {
         self.ticks.is_idle && is_connected()
     }
 
-    /// Returns the latest time at which the driver must call [`Self::pass_time`].
+    /// Returns the latest time at which the `Server` must call [`Self::pass_time`].
     pub(crate) fn next_wake(&mut self) -> Duration {
         let ticks = self.ticks_until_next_event();
         self.ticks.planned = ticks;
@@ -186,14 +183,14 @@ impl Member {
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
 
-    /// Whether all members are connected and have recently exchanged only routine messages.
+    /// Whether all members are connected and have recently exchanged only heartbeats, reads and writes.
     fn is_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
         all_linked && now.saturating_sub(self.ticks.busy_at) >= QUIET_PERIOD
     }
 
-    /// Removes the heartbeats that a quiet leader skips from `messages`.
+    /// Removes heartbeats from `messages` if this member leads a stable cluster and the next heartbeat is not yet due.
     pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine_traffic(message)) {
             self.ticks.mark_busy(now);
@@ -205,7 +202,7 @@ impl Member {
         }
     }
 
-    /// Updates the activity time and the election grace period for a received message.
+    /// Records a received message. If the leader sent it and is skipping heartbeats, extends the election timeout.
     pub(super) fn record_received(&mut self, message: &Message, now: Duration) {
         if !is_routine_traffic(message) {
             self.ticks.mark_busy(now);
@@ -221,8 +218,8 @@ impl Member {
         self.ticks.grace_until = now + grace;
     }
 
-    /// Restarts the election timer when the leader disconnects, if the leader was skipping heartbeats. Without the
-    /// skipping, a heartbeat would have just arrived and restarted the timer.
+    /// Restarts the election timer if the disconnected leader was skipping heartbeats. A real leader skips none, so its
+    /// last heartbeat would have restarted the timer just before the disconnect.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.ticks.grace_until > self.ticks.leader_seen_at {
             self.ticks.grace_until = now;

@@ -27,9 +27,8 @@ use crate::{
     version::Version,
 };
 
-/// Time to wait for a peer to dial back before falling back to a pipeline connection.
+/// How long to wait for a peer to dial this member, before this member opens its own connection to send messages.
 const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Minimum interval between dial attempts.
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Idle time after which TCP keepalive closes a connection: 30 s until the first probe, then nine probes 15 s apart
 /// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp's 5 s timeout never
@@ -115,8 +114,8 @@ async fn run_stream_once(
     }
 }
 
-/// Pushes Raft messages to a peer that does not dial this member, for example because it has a stale address (etcd's
-/// "pipeline"). Never returns.
+/// Implements etcd's "pipeline": opens a connection to send Raft messages to a peer that does not dial this member, for
+/// example because the peer has a stale address for it. Never returns.
 async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
     if !server.peers().has_outgoing_stream(peer)
         && timeout(DIAL_BACK_TIMEOUT, dial_in.notified()).await.is_err()
@@ -171,7 +170,7 @@ async fn receive_messages(
 }
 
 /// Completes when a silent stream should be redialled: on TCP keepalive timeout, or when the peer dials this member.
-/// The second case replaces etcd's "pipeline" connection, which a restarted peer uses until its stream is redialled.
+/// Redialling at once stands in for etcd's "pipeline" connection, over which a restarted peer sends meanwhile.
 async fn wait_until_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
@@ -213,7 +212,6 @@ pub(crate) async fn send_to_url(
     read_message(&mut stream).await
 }
 
-/// Connects to `url`, sends a request, and returns the open stream with the reply.
 pub(super) async fn open_stream(
     process: &Process,
     url: &Url,

@@ -24,12 +24,9 @@ use super::{
 };
 use crate::{member::Member, process::LogLevel, server::Server, state::Applied, tls};
 
-/// Time that a new connection has to send its request before it is closed.
 const REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval between keepalive frames on an idle stream.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1667);
 
-/// Accepts connections on the peer port until the process exits.
 pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, is_secure: bool) {
     while let Ok((stream, _)) = listener.accept().await {
         let served = Arc::clone(&server);

@@ -33,7 +33,8 @@ pub(super) struct Peers {
     cluster: u64,
     process: Arc<Process>,
     /// Peer URLs that are not in this member's log yet (etcd's `AddRemote`): those fetched when joining, and those of
-    /// peers that joined while this member was down. If such a peer leads, it can replicate here only through them.
+    /// peers that joined while this member was down. Without these URLs, this member could not receive entries from a
+    /// leader that it does not know yet.
     remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
@@ -54,7 +55,6 @@ struct Peer {
     connected: Option<bool>,
 }
 
-/// An encoded Raft message queued for a peer.
 struct OutgoingMessage {
     body: Vec<u8>,
     is_snapshot: bool,
@@ -150,7 +150,6 @@ impl Peers {
         None
     }
 
-    /// Returns a peer's URLs, or an empty list for an unknown peer.
     fn urls_of(&self, peer: u64) -> Vec<Url> {
         let table = self.table.lock();
         let urls = table.get(&peer).map_or(&[][..], |peer| &peer.urls);

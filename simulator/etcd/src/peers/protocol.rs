@@ -29,7 +29,7 @@ pub(crate) enum RequestKind {
     LeaseTtl(i64),
     /// Asks the peer to receive a database snapshot and acknowledge each chunk.
     Snapshot,
-    /// Requests the KV hash for the compaction at this revision.
+    /// Requests the peer's KV hash at this revision, which must be its compact revision.
     Hash(i64),
     /// Requests the peer's compact revision and its KV hash at this revision.
     HashAtRevision(i64),
@@ -76,7 +76,6 @@ pub(crate) struct PeerRequest {
     pub(crate) urls: Vec<String>,
 }
 
-/// The encoded reply to a [`PeerRequest`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct PeerReply {
     #[prost(uint32, tag = "1")]
@@ -235,7 +234,6 @@ pub(crate) async fn read_message<M: prost::Message + Default>(
         .map_err(|_| malformed_error("a frame that is not a valid peer message"))
 }
 
-/// Writes a protobuf message as one frame.
 pub(crate) async fn write_message(
     stream: &mut (impl AsyncWrite + Unpin),
     message: &impl prost::Message,

@@ -80,7 +80,6 @@ async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io
     send_chunk(&mut stream, &body).await
 }
 
-/// Sends one chunk and waits for its acknowledgement.
 async fn send_chunk(stream: &mut Stream, chunk: &[u8]) -> io::Result<()> {
     let arriving = async {
         write_frame(stream, chunk).await?;

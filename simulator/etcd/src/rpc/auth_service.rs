@@ -50,7 +50,6 @@ impl GrpcApi {
         })
     }
 
-    /// Replicates `op` through Raft on behalf of the caller.
     pub(super) async fn replicate_as_caller(
         &self,
         credentials: &Credentials,

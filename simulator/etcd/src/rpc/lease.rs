@@ -11,7 +11,6 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, result_mismatch_error};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
-/// Maximum lease TTL in seconds.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 
 #[tonic::async_trait]

@@ -25,7 +25,6 @@ use crate::{
 const DOWNGRADE_VALIDATE: i32 = 0;
 const DOWNGRADE_CANCEL: i32 = 2;
 
-/// Snapshot bytes sent per response message.
 const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 
 #[tonic::async_trait]
@@ -178,7 +177,7 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Runs the checks of `begin_call` on a Maintenance call, and also checks that the caller has the root role.
+    /// Counts a Maintenance call, and checks that this member may serve it and that the caller has the root role.
     fn begin_root_call<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
         let credentials = self.begin_call(method, request)?;
         self.to_maintenance_status(self.require_root(&credentials))

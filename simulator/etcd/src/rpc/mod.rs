@@ -47,7 +47,6 @@ impl GrpcApi {
         Self { server, client: None }
     }
 
-    /// Sets the common name from the caller's client certificate.
     pub(super) fn with_client_name(self, client: Option<String>) -> Self {
         Self { client, ..self }
     }
@@ -80,7 +79,7 @@ impl GrpcApi {
         }
     }
 
-    /// Counts and checks a call that only voters serve, and returns the caller's credentials.
+    /// Counts a call and returns the caller's credentials. Fails on a learner, or if `require-leader` is not met.
     fn begin_call<T>(
         &self,
         method: &'static str,

@@ -18,9 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, requires_leader};
 use crate::{failure::Failure, member::Member, server::Server, store::Span};
 
-/// Maximum number of responses queued for a slow client.
 const RESPONSE_QUEUE_CAPACITY: usize = 64;
-/// Watch filter value that suppresses put events.
 const FILTER_NO_PUT: i32 = 0;
 const FILTER_NO_DELETE: i32 = 1;
 /// Interval between progress notifications to idle watchers that request them (`--watch-progress-notify-interval`).
@@ -63,7 +61,6 @@ struct WatchSession {
     responses: mpsc::Sender<Result<PbWatchResponse, Status>>,
     watchers: BTreeMap<i64, Watcher>,
     next_id: i64,
-    /// Whether the client set `require-leader`.
     wants_leader: bool,
     /// Consecutive leader checks that found no leader.
     without_leader: u32,
@@ -186,7 +183,6 @@ impl WatchSession {
         Err(StreamClosed)
     }
 
-    /// Sends a progress notification to each idle watcher that requested them.
     async fn report_progress(&mut self) -> Result<(), StreamClosed> {
         let mut due = Vec::new();
         for (id, watcher) in &mut self.watchers {

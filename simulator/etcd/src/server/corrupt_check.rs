@@ -1,8 +1,8 @@
 //! The periodic corruption check that `--corrupt-check-time` enables.
 //!
-//! Source: `PeriodicCheck` in etcd's `server/etcdserver/corrupt.go`. Unlike the compact hash check,
-//! it looks for no majority in any release. The leader takes its own hash as correct, so a corrupt
-//! leader raises the alarm for a healthy follower.
+//! Source: `PeriodicCheck` in etcd's `server/etcdserver/corrupt.go`. No etcd release uses a majority vote in this
+//! check, unlike in the compact hash check. The leader assumes that its own hash is correct, so a corrupt leader raises
+//! the alarm for a healthy follower.
 
 use std::{sync::Arc, time::Duration};
 
@@ -36,7 +36,7 @@ impl Server {
     }
 
     /// Returns the lowest ID of a peer whose hash differs from this member's, at this member's current revision. Skips
-    /// peers that have not reached that revision or have another compact revision.
+    /// peers that are behind that revision or were compacted at a different revision.
     async fn first_differing_peer(&self) -> Option<u64> {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();

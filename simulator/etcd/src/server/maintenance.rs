@@ -26,7 +26,6 @@ use crate::{
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
-/// Interval between runs of revision-based auto-compaction.
 const REVISION_COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 /// Defragmentation speed, in bytes of live data per second.
 const DEFRAG_BYTES_PER_SECOND: f64 = 100e6;

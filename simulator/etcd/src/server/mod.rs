@@ -1,5 +1,5 @@
-//! The async shell around the synchronous [`Member`] state machine: runs its timers, performs its effects and shuts it
-//! down.
+//! The async wrapper around the synchronous [`Member`] state machine: runs its timers, performs its effects and shuts
+//! it down.
 //!
 //! Invariants: the member lock is never held across an await or while effects are performed.
 
@@ -34,7 +34,7 @@ use super::{
 
 /// Delay between failing in-flight requests and exiting, so that the responses can be sent.
 const EXIT_DELAY: Duration = Duration::from_millis(3);
-/// Maximum time that etcd waits for active peers in order to fast-forward its first election.
+/// How long a starting member waits for peers to connect. If they do, it shortens its first election timeout.
 const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -114,7 +114,6 @@ impl Server {
         let _ = self.draining.subscribe().wait_for(|draining| *draining).await;
     }
 
-    /// Runs a closure with read-only access to the member.
     pub(super) fn with_member<T>(&self, read: impl FnOnce(&Member) -> T) -> T {
         read(&self.member.lock())
     }
@@ -223,8 +222,7 @@ impl Server {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
-    /// Fast-forwards the first election as etcd does: immediately for a single member, otherwise once peers are
-    /// connected.
+    /// Shortens the first election timeout as etcd does: at once for a single member, otherwise when peers connect.
     async fn fast_forward_first_election(self: Arc<Self>) {
         let (is_enabled, size) = self.with_member(|member| {
             let known = member.state().members.ids().count().max(self.peers.count() + 1);

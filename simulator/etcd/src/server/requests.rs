@@ -18,7 +18,6 @@ use crate::{
     state::Applied,
 };
 
-/// Delay before forwarding a request to the leader again.
 const FORWARD_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Bytes that replication adds to a request: its ID and two length prefixes.
@@ -32,7 +31,6 @@ impl Server {
         if fits { Ok(()) } else { Err(Failure::RequestTooLarge) }
     }
 
-    /// Replicates a command through Raft and returns the result of applying it.
     pub(crate) async fn replicate(self: &Arc<Self>, op: Op) -> Result<Applied, Failure> {
         self.replicate_as(None, op).await
     }
@@ -71,7 +69,6 @@ impl Server {
         answer.await.unwrap_or(Err(Failure::Stopped))
     }
 
-    /// Submits a proposal, first waiting for a leader if there is none.
     async fn await_leader_and_propose(
         self: &Arc<Self>,
         propose: impl Fn(&mut Member) -> Option<Answer<Applied>>,

@@ -45,7 +45,6 @@ impl KeyVersion {
     }
 }
 
-/// One member's MVCC key-value store.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Store {
     revision: i64,
@@ -119,7 +118,6 @@ impl Store {
         self.bytes += missing;
     }
 
-    /// Starts a transaction.
     pub(super) fn write(&mut self) -> WriteTxn<'_> {
         let now = HistoryPosition { revision: self.revision + 1, position: 0 };
         WriteTxn { store: self, now }
@@ -180,7 +178,6 @@ impl Store {
         self.versions.iter().map(|(at, version)| (at.position, version.deleted, &version.kv))
     }
 
-    /// Rebuilds a store from the contents of a snapshot.
     pub(super) fn load(
         revision: i64,
         compacted: i64,
@@ -202,7 +199,6 @@ impl Store {
         self.versions.insert(at, version);
     }
 
-    /// Returns a key's value at `revision`, or `None` if the key did not exist then.
     fn get_at_revision(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
         self.live_version_at(self.index.get(key)?, revision)
     }

@@ -35,8 +35,8 @@ impl Store {
         Row { key: key.to_bytes(), value: value.into() }
     }
 
-    /// Computes etcd's `HashKV` over the key versions up to `revision`. Skips a version at or below the compact
-    /// revision unless it is its key's value at `revision`. If no key exists at `revision`, skips none.
+    /// Computes etcd's `HashKV` over the key versions up to `revision`. Versions at or below the compact revision count
+    /// only if they are still current at `revision`. If the store has no live key at `revision`, they all count.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
         let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;

@@ -100,7 +100,6 @@ pub(crate) fn check_put(put: &PbPutRequest) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether either branch of the transaction contains a put or a delete.
 pub(crate) fn has_writes(request: &PbTxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match &op.request {
         Some(Op::RequestRange(_)) | None => false,
@@ -118,7 +117,6 @@ pub(crate) fn has_puts(request: &PbTxnRequest) -> bool {
     })
 }
 
-/// Returns the lease IDs that the transaction's puts refer to.
 pub(crate) fn referenced_leases(request: &PbTxnRequest) -> Vec<i64> {
     let ops = request.success.iter().chain(&request.failure);
     ops.flat_map(|op| match &op.request {
@@ -136,7 +134,7 @@ impl Store {
     }
 }
 
-/// One entry for a transaction and for each nested one that runs, in execution order: whether its comparisons held.
+/// Which branch a transaction and each of its nested transactions takes, in execution order. `true` means `success`.
 type BranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {

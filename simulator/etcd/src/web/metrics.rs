@@ -6,7 +6,6 @@ use std::{fmt::Write as _, sync::Arc};
 
 use crate::{member::Member, server::Server};
 
-/// Renders all modelled metrics in the Prometheus text format.
 pub(super) fn render_metrics(server: &Arc<Server>) -> String {
     let mut text = String::new();
     for (name, value) in server.with_member(gauge_values) {

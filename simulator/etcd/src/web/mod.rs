@@ -25,7 +25,6 @@ use sniff::{Protocol, detect_protocol};
 
 pub(super) use pages::peek_http_status;
 
-/// Serves a metrics port until the process exits.
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
         let serving = serve_http1(Arc::clone(&server), stream, PortKind::Metrics);
@@ -112,7 +111,6 @@ async fn serve_http1(server: Arc<Server>, stream: Stream, port: PortKind) {
     let _ = connection.await;
 }
 
-/// A hyper executor that spawns tasks on the member's process.
 #[derive(Clone)]
 struct ProcessExecutor(Arc<Process>);
 

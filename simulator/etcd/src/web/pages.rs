@@ -77,7 +77,6 @@ pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<Statu
 /// How a health check performs its linearizable read.
 #[derive(Clone, Copy)]
 enum ReadMode {
-    /// Send a ReadIndex request to the leader.
     ReadIndex,
     /// Skip the read, because it is known to succeed immediately.
     Skipped,

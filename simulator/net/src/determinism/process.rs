@@ -83,7 +83,7 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
     Ok(())
 }
 
-/// The tokio `Instant` at which the runtime was created.
+/// The tokio `Instant` at which the simulation's runtime was created.
 #[cfg(tokio_unstable)]
 #[derive(Clone, Copy)]
 pub(super) struct RuntimeStart(tokio::time::Instant);

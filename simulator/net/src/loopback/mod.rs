@@ -41,7 +41,6 @@ struct Shared {
     _claim: Option<UdpSocket>,
 }
 
-/// The active partitions and lost nodes.
 #[derive(Clone, Default)]
 struct NetworkFaults {
     cut: BTreeSet<(HostId, HostId)>,

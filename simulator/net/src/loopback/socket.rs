@@ -95,7 +95,7 @@ struct TrackedSocket<T> {
     shared: Arc<Shared>,
     boot: Boot,
     peer: Option<HostId>,
-    /// `None` once the socket was closed by a fault.
+    /// The socket, or `None` after a fault has closed it.
     inner: Mutex<Option<T>>,
     muted: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
@@ -116,8 +116,8 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
         open
     }
 
-    /// Polls the socket if its host may run. Stores the waker when pending, because closing a socket does not wake the
-    /// tasks blocked on it.
+    /// Polls the socket unless its host is paused or was killed. Stores the waker when pending, because closing a
+    /// socket does not wake the tasks blocked on it.
     fn poll<R>(
         &self,
         context: &mut Context<'_>,
@@ -145,7 +145,6 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
         }
     }
 
-    /// Whether data from the peer can currently be received.
     fn can_receive(&self) -> bool {
         let reached = self.peer.is_none_or(|peer| !self.shared.is_blocked(peer, self.boot.host));
         reached && !self.muted.load(Ordering::Relaxed)
@@ -180,7 +179,7 @@ impl<T: AbruptClose> Socket for TrackedSocket<T> {
 
 pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 
-/// Wraps a TCP stream owned by `boot`. `peer` is `None` if the other end is not on this network.
+/// Wraps a TCP stream so that faults on its host affect it. `peer` is `None` if the other end is not on this network.
 pub(super) fn wrap_stream(
     shared: Arc<Shared>,
     boot: Boot,

@@ -1,7 +1,7 @@
 //! Tracks the unacknowledged bytes of each TCP connection, to detect ACKs that unblock a sender.
 //!
-//! Other ACKs need no further work. This matters because half of all packets are ACKs, and polling every kernel for
-//! output is the network's most expensive operation.
+//! After any other ACK, the simulated kernels need not be polled. This matters because half of all packets are ACKs,
+//! and polling every kernel for output is the network's most expensive operation.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -28,7 +28,6 @@ struct SendSequence {
 pub(super) struct InFlightTracker(HashMap<Connection, SendSequence, ahash::RandomState>);
 
 impl InFlightTracker {
-    /// Updates the sender's next sequence number from an outgoing packet.
     pub(super) fn on_send(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else { return };
         if segment.payload.is_empty() {
@@ -53,18 +52,15 @@ impl InFlightTracker {
         waited || !is_pure_ack(segment)
     }
 
-    /// Drops the state of all connections to or from `ip`.
     pub(super) fn clear_host(&mut self, ip: IpAddr) {
         self.0.retain(|(local, peer), _| local.ip() != ip && peer.ip() != ip);
     }
 
-    /// Drops the state of connections that are not in `live`.
     pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
         self.0.retain(|connection, _| live.contains(connection));
     }
 }
 
-/// Whether the segment is a pure ACK, with no payload, SYN, FIN or RST.
 pub(super) fn is_pure_ack(segment: &TcpSegment) -> bool {
     let flags = segment.flags;
     segment.payload.is_empty() && flags.ack && !flags.syn && !flags.fin && !flags.rst

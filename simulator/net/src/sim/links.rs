@@ -48,7 +48,7 @@ pub(super) struct Links {
     cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
-    /// The addresses of lost nodes. They are also in `silent`, which holds unassigned addresses as well.
+    /// The addresses of lost nodes. A subset of `silent`, the addresses whose packets are dropped.
     lost: BTreeSet<IpAddr>,
 }
 
@@ -107,7 +107,6 @@ impl Links {
         whole + if up { Duration::from_millis(1) } else { Duration::ZERO }
     }
 
-    /// Removes and returns the next packet that is due by `now`.
     pub(super) fn pop_arrived(&mut self, now: Instant) -> Option<Packet> {
         self.retransmission.remove_expired(now);
         loop {
@@ -161,13 +160,11 @@ impl Links {
         self.lost.insert(ip);
     }
 
-    /// Lets `ip` send and receive packets again.
     pub(super) fn bring_up(&mut self, ip: IpAddr) {
         self.silent.remove(&ip);
         self.lost.remove(&ip);
     }
 
-    /// Whether packets from `from` currently reach `to`.
     pub(super) fn can_reach(&self, from: IpAddr, to: IpAddr) -> bool {
         !self.cut.contains_key(&(from, to))
             && !self.silent.contains(&from)

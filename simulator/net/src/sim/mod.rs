@@ -66,7 +66,7 @@ pub struct SimNet {
 struct Shared {
     hosts: Hosts,
     tracker: TaskTracker,
-    /// `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
+    /// The switch, or `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
     switch: Mutex<Option<Switch>>,
     wake: PumpWaker,
     trace: Mutex<Option<Trace>>,
@@ -136,7 +136,7 @@ impl SimNet {
         drop(self.shared.switch.lock().take());
     }
 
-    /// Returns the number of live tasks of `host`, across all its boots.
+    /// Returns the number of live tasks of `host`, including those from before it was last killed.
     #[must_use]
     pub fn live_tasks(&self, host: HostId) -> usize {
         self.shared.tracker.live_task_count(host)
@@ -203,7 +203,7 @@ impl SimNet {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 
-    /// Returns the host's kernel, and the boot to which the caller's new sockets belong.
+    /// Returns the host's simulated kernel, and the [`Boot`] that will own the sockets that the calling task opens.
     fn kernel_and_boot(&self, host: HostId) -> (KernelId, Boot) {
         let boot = match self.shared.tracker.current_boot() {
             Some(boot) if boot.host == host => boot,
@@ -331,7 +331,6 @@ impl Shared {
         self.switch.lock().is_some()
     }
 
-    /// Wakes the packet pump because a socket changed.
     fn wake_pump(&self) {
         self.wake.notify();
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Shared;
 
-/// Wakes the packet pump. The pump joins the back of the run queue, which batches socket writes.
+/// Wakes the task that moves packets. That task runs after all other ready tasks, so their writes form one batch.
 #[derive(Default)]
 pub(super) struct PumpWaker {
     set: AtomicBool,

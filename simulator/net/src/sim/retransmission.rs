@@ -25,8 +25,8 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<Connection, Instant>);
 
 impl RetransmitTimers {
-    /// Returns the time at which TCP retransmits `packet`, which a partition has blocked from `lost` until `now`, and
-    /// stalls its connection until then. Returns `None` for a pure ACK or a non-TCP packet, which need not wait.
+    /// Stalls the connection of `packet` until TCP's next retransmission, and returns that time. A partition blocked
+    /// the packet from `lost` until `now`. Returns `None` for a pure ACK or a non-TCP packet, which need not wait.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,
@@ -59,12 +59,10 @@ impl RetransmitTimers {
         self.0.retain(|_, at| *at > now);
     }
 
-    /// Whether no connection is waiting to retransmit.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Removes the timers of all connections to or from `ip`.
     pub(super) fn clear_host(&mut self, ip: IpAddr) {
         let concerns = |(local, peer): &Connection| local.ip() == ip || peer.ip() == ip;
         self.0.retain(|end, _| !concerns(end));

@@ -1,4 +1,4 @@
-//! Wrappers for turmoil-net's sockets that tie each one to a host and boot.
+//! Wrappers for turmoil-net's sockets that tie each one to a host, until that host is killed.
 //!
 //! Invariants: the socket's kernel is made current before every call, including in `Drop`. File descriptors start at 1
 //! in every kernel, so a call under the wrong kernel would silently use another host's socket.
@@ -26,7 +26,7 @@ pub(super) struct KernelSocket<S> {
     shared: Arc<Shared>,
     kernel: KernelId,
     boot: Boot,
-    /// `None` only during `Drop`.
+    /// The wrapped socket. It is `None` only during `Drop`.
     inner: Option<S>,
 }
 
@@ -78,7 +78,6 @@ impl Shared {
 
 type DialFuture = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
-/// Opens a TCP connection from the given host to `to`.
 pub(super) async fn dial(
     shared: Arc<Shared>,
     kernel: KernelId,

@@ -30,7 +30,8 @@ pub(super) struct Switch {
 }
 
 /// Returns the kernel configuration. Each value works around a limitation of turmoil-net 0.1:
-/// - retransmission is disabled, because it counts switch passes instead of time, and no packet is ever lost here;
+/// - retransmission is disabled, because its timer counts polls of the network instead of time, and no packet is ever
+///   lost here;
 /// - the receive buffer is large, because a closed receive window never reopens;
 /// - the MTU is as large as the window, which makes large transfers cheap.
 fn kernel_config() -> KernelConfig {
@@ -70,7 +71,6 @@ impl Switch {
         may_respond
     }
 
-    /// Collects the outgoing packets of all kernels and sends them.
     pub(super) fn forward_outgoing(&mut self, now: Instant) {
         self.guard.egress_all(&mut self.outgoing);
         for packet in self.outgoing.drain(..) {

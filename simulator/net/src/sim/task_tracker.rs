@@ -1,4 +1,4 @@
-//! Tracks which host, and which boot of it, each tokio task belongs to.
+//! Tracks the [`Boot`] (one run of a host, from start to kill) that each tokio task belongs to.
 //!
 //! A task inherits the boot of the task that spawned it. tokio's task hooks also see the tasks that libraries spawn
 //! (hyper's connections, kube's reconciles), so their connections are attributed to the right boot, and tasks that
@@ -47,12 +47,12 @@ struct TrackerState {
 pub(super) struct TaskTracker(Arc<Mutex<TrackerState>>);
 
 impl TaskTracker {
-    /// Returns the boot of the running task, or `None` if the task is not on a host.
+    /// Returns the [`Boot`] that the running task belongs to, or `None` if the task is not on a host.
     pub(super) fn current_boot(&self) -> Option<Boot> {
         self.0.lock().current
     }
 
-    /// Runs `action` with `boot` as the current boot, so that spawned tasks inherit it.
+    /// Runs `action` so that the tasks that it spawns belong to `boot`.
     pub(super) fn with_boot<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
@@ -60,12 +60,12 @@ impl TaskTracker {
         result
     }
 
-    /// Returns the boot of each live task, in no particular order.
+    /// Returns the [`Boot`] that each live task belongs to, in no particular order.
     pub(super) fn live_task_boots(&self) -> Vec<Boot> {
         self.0.lock().tasks.values().copied().collect()
     }
 
-    /// Returns the number of live tasks of `host`, across all its boots.
+    /// Returns the number of live tasks of `host`, including those from before it was last killed.
     pub(super) fn live_task_count(&self, host: HostId) -> usize {
         self.0.lock().tasks.values().filter(|boot| boot.host == host).count()
     }

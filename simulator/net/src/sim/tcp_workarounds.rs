@@ -18,8 +18,8 @@ pub(super) enum ArrivalAction {
     /// Reset both ends, as Linux does for data sent to a closed socket. turmoil-net would acknowledge and discard the
     /// data, so the sender would never notice.
     ResetBoth(Connection),
-    /// The packet is a RST for a half-open connection, so deliver this ACK first to complete the handshake. The
-    /// listener then accepts the connection, which fails. Otherwise turmoil-net would leak it and its port.
+    /// Deliver this ACK before the packet, which is a RST for a half-open connection. The ACK completes the handshake,
+    /// so the listener accepts the connection and sees it fail. Otherwise turmoil-net would leak the connection's port.
     AckFirst(Packet),
 }
 
@@ -34,7 +34,6 @@ pub(super) struct TcpWorkarounds {
 }
 
 impl TcpWorkarounds {
-    /// Records the handshake if the outgoing packet is a SYN-ACK.
     pub(super) fn on_send(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else { return };
         if segment.flags.syn && segment.flags.ack {
@@ -42,7 +41,6 @@ impl TcpWorkarounds {
         }
     }
 
-    /// Records an arriving packet and decides how to deliver it.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> ArrivalAction {
         let Transport::Tcp(segment) = &packet.payload else { return ArrivalAction::Deliver };
         let (peer, local) = sender_connection(packet, segment);
@@ -66,8 +64,8 @@ impl TcpWorkarounds {
         ArrivalAction::Deliver
     }
 
-    /// Whether `packet` is a RST for a connection whose SYN has not been answered yet. The caller must let the kernel
-    /// send its SYN-ACK first, from which [`TcpWorkarounds::on_arrival`] builds the ACK that completes the handshake.
+    /// Whether `packet` is a RST for a connection whose SYN has not been answered yet. The caller must first let the
+    /// kernel send its SYN-ACK, because [`TcpWorkarounds::on_arrival`] needs it to complete the handshake.
     pub(super) fn is_early_reset(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = sender_connection(packet, segment);
@@ -85,7 +83,6 @@ impl TcpWorkarounds {
         self.closed.len() > self.prune_at
     }
 
-    /// Drops the state of connections that are not in `live`.
     pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
         self.closed.retain(|connection| live.contains(connection));
         self.handshakes.retain(|connection, _| live.contains(connection));
@@ -97,7 +94,6 @@ impl TcpWorkarounds {
         self.handshakes.contains_key(connection)
     }
 
-    /// Drops the state of all sockets of the host at `ip`.
     pub(super) fn clear_host(&mut self, ip: IpAddr) {
         self.closed.retain(|(local, _)| local.ip() != ip);
         self.handshakes.retain(|(local, _), _| local.ip() != ip);

@@ -21,7 +21,7 @@ use crate::{
     world::SimWorld,
 };
 
-/// The advice for users who try to reach a member in a way that is not simulated.
+/// The hint appended to errors and warnings about unsupported features, such as `kubectl exec`.
 pub(super) const USE_SHELL_HINT: &str =
     "to run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
 

@@ -1,7 +1,7 @@
 //! Port forwarding to simulated pods, with the kubelet's WebSocket protocol `v4.channel.k8s.io`.
 //!
-//! The first byte of each message is its channel. A port has a data channel and an error channel, and the server
-//! starts each with the port number.
+//! The first byte of each message is its channel. A port has a data channel and an error channel. The server's first
+//! message on each is the port number.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -157,7 +157,8 @@ async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
     }
 }
 
-/// Closes the socket and reads what is left: unread data would cause a TCP reset, which can discard the last message.
+/// Closes the socket and reads any remaining data. Unread data would cause a TCP reset, which can discard the last
+/// message.
 async fn close_and_drain(mut socket: Socket) {
     let _ = socket.close(None).await;
     while let Some(Ok(_)) = socket.next().await {}
