@@ -30,7 +30,6 @@ use super::{
 
 #[derive(Clone, Debug)]
 enum ServiceRecord {
-    /// A Service that resolves to its cluster IP.
     Cluster(IpAddr),
     /// A headless Service, which resolves to the addresses of its pods.
     Headless,
@@ -104,7 +103,7 @@ impl Zone {
         answer
     }
 
-    /// Returns the endpoint addresses behind each DNS name, without the cluster domain.
+    /// Returns the endpoint IPs of each DNS name. Names have the form `[<host>.]<service>.<namespace>`.
     pub fn addresses_by_name(&mut self, now: Timestamp) -> BTreeMap<String, BTreeSet<IpAddr>> {
         self.table.apply_due_updates(now);
         let mut names: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();

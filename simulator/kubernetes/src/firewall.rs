@@ -28,9 +28,8 @@ pub struct Firewall {
     pods: BTreeMap<Key, Arc<Value>>,
     namespaces: BTreeMap<Key, Arc<Value>>,
     policies: BTreeMap<Key, Arc<Value>>,
-    /// Node names by address.
     nodes: BTreeMap<IpAddr, String>,
-    /// Pods that the simulated API server does not list, by address.
+    /// Stand-in pods for simulated hosts that are not in the API server, by IP address. See [`Self::add_workload`].
     workloads: BTreeMap<IpAddr, Arc<Value>>,
 }
 
@@ -41,7 +40,7 @@ impl Firewall {
         self.nodes.insert(ip, name.to_owned());
     }
 
-    /// Makes policies treat connections from a host as those of a pod with this namespace and these labels.
+    /// Registers the host at `ip` as a pod with `namespace` and `labels`, so that NetworkPolicy rules can select it.
     pub fn add_workload(&mut self, ip: IpAddr, namespace: &str, labels: &Value) {
         let pod = json!({"metadata": {"namespace": namespace, "labels": labels}});
         self.workloads.insert(ip, Arc::new(pod));

@@ -194,7 +194,6 @@ pub fn controller_reference(api_version: &str, kind: &str, owner: &Value) -> Val
     })
 }
 
-/// Returns a copy of `object` with these status conditions set.
 pub(crate) fn with_conditions(
     object: &Value,
     updates: impl IntoIterator<Item = Value>,

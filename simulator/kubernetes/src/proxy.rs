@@ -30,7 +30,6 @@ pub enum Route {
 #[derive(Clone, Debug)]
 struct ServiceEntry {
     ip: IpAddr,
-    /// Port names by port number.
     ports: BTreeMap<u16, String>,
 }
 
@@ -38,7 +37,6 @@ struct ServiceEntry {
 struct SliceEntry {
     service: Key,
     ips: Vec<IpAddr>,
-    /// Port numbers by port name.
     ports: BTreeMap<String, u16>,
 }
 

@@ -27,7 +27,7 @@ pub struct Sandbox {
 pub enum Volume {
     /// The files of a ConfigMap or Secret, by file name.
     Files(BTreeMap<String, Vec<u8>>),
-    /// A persistent volume; lives until [`ContainerRuntime::delete_volume`].
+    /// A PersistentVolume, whose data is kept until [`ContainerRuntime::delete_volume`] is called.
     Persistent {
         /// The name of the PersistentVolume, followed by `/<subPath>` if a subdirectory is mounted.
         volume: String,
@@ -41,7 +41,7 @@ pub enum Volume {
 pub struct Container {
     pub name: String,
     pub image: String,
-    /// Entry point and arguments; an empty `command` means the image's own entry point.
+    /// The container's `command`. If it is empty, the image's entry point is used.
     pub command: Vec<String>,
     /// Arguments after the entry point.
     pub args: Vec<String>,
@@ -50,7 +50,7 @@ pub struct Container {
     pub mounts: BTreeMap<String, Volume>,
 }
 
-/// Handle of one started container; a restart gets a new one.
+/// The ID of one run of a container. A restarted container gets a new ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContainerId(pub u64);
 

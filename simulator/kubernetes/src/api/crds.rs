@@ -1,4 +1,5 @@
-//! Serves the custom kinds that stored CRDs define, and validates their objects. `kinds` validates the CRDs themselves.
+//! Serves the custom kinds that stored CRDs define, and validates their objects. The `kinds::crd` module validates the
+//! CRDs themselves.
 //!
 //! Invariants: serving a kind starts when its CRD's names are accepted, and ends when the CRD is removed.
 
@@ -18,7 +19,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// For this long after a CRD is established, each request to create an object of its kind is delayed by this long.
+/// Delay of a create request for a custom resource whose CRD was established less than this duration ago.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
@@ -51,7 +52,6 @@ impl ApiServer {
         (arrived < established + NEW_CRD_CREATE_DELAY).then_some(arrived + NEW_CRD_CREATE_DELAY)
     }
 
-    /// Rejects creating an object whose CRD is terminating.
     pub(super) fn check_crd_not_terminating(&self, r: &Resource, name: &str) -> ApiResult<()> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
         if definition.is_some_and(|definition| condition::is_true(definition, "Terminating")) {

@@ -24,17 +24,15 @@ pub(crate) struct CustomVersion {
     pub(crate) openapi: Value,
     /// The structural schema used for defaulting, pruning and validation.
     pub(crate) schema: StructuralSchema,
-    /// The merge structure of lists and maps, for server-side apply.
+    /// The schema that tells server-side apply how to merge lists and maps.
     pub(crate) shape: TypeSchema,
     pub(crate) columns: Vec<PrinterColumn>,
     pub(crate) scale: Option<ScalePaths>,
-    /// Paths for field selectors, without the leading dot.
+    /// The CRD's `selectableFields`: paths that field selectors may use, without the leading dot.
     pub(crate) selectable: Vec<String>,
-    /// The deprecation warning sent to clients that use this version.
     pub(crate) deprecation: Option<String>,
 }
 
-/// One of a CRD's `additionalPrinterColumns`.
 #[derive(Clone, Debug)]
 pub(crate) struct PrinterColumn {
     pub(crate) name: String,
@@ -187,7 +185,6 @@ fn resource_from_crd(definition: &Value, version: &Value) -> Resource {
     }
 }
 
-/// Returns a JSONPath without its leading dot.
 fn strip_leading_dot(path: &Value) -> String {
     path.as_str().unwrap_or_default().trim_start_matches('.').to_owned()
 }

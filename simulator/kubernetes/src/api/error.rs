@@ -41,7 +41,7 @@ impl StatusCause {
         Self::new("FieldValueInvalid", field, format!("Invalid value: {value}: {detail}"))
     }
 
-    /// Like [`Self::invalid`], for a string value, which is quoted.
+    /// Creates a `FieldValueInvalid` cause that shows the invalid string `text` in quotes.
     pub(super) fn invalid_text(field: impl Into<String>, text: &str, detail: impl Display) -> Self {
         Self::invalid(field, format_args!("{text:?}"), detail)
     }

@@ -23,7 +23,6 @@ pub(super) fn ensure_object(value: &mut Value) -> &mut Map<String, Value> {
     value.as_object_mut().expect("the value was just replaced by an object")
 }
 
-/// Sets a field, or removes it if `value` is `None`.
 pub(super) fn set_or_remove(fields: &mut Map<String, Value>, name: &str, value: Option<Value>) {
     match value {
         Some(value) => drop(fields.insert(name.to_owned(), value)),

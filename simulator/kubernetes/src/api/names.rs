@@ -75,7 +75,7 @@ pub(super) fn generate_name(base: &str, rng: &mut SmallRng) -> String {
     name
 }
 
-/// A random (version 4) UUID.
+/// Returns a random (version 4) UUID.
 pub(super) fn generate_uid(rng: &mut SmallRng) -> String {
     let bits: u128 = rng.random();
     let bits = (bits & !(0xf << 76) | (0x4 << 76)) & !(0x3 << 62) | (0x2 << 62);

@@ -128,8 +128,8 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides `number` by `factor` while it is divisible, at most `most` times. Returns the quotient and the number of
-/// divisions. Zero returns `(0, 3)`, because `DECIMAL_SUFFIXES[3]` is the empty suffix.
+/// Divides `number` by `factor` as often as it divides evenly, at most `most` times. Returns the quotient and the
+/// number of divisions. For zero the count is 3, the index of the empty suffix in `DECIMAL_SUFFIXES`.
 fn divide_out_factor(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);

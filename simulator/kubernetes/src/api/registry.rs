@@ -17,7 +17,6 @@ use super::{
 };
 use crate::object::Meta;
 
-/// The built-in and custom resources that the API server serves.
 #[derive(Clone, Default)]
 pub(super) struct Registry {
     custom: BTreeMap<String, Arc<CustomKind>>,
@@ -39,14 +38,13 @@ impl Registry {
         built_ins().iter().chain(custom.map(|version| &version.resource))
     }
 
-    /// Returns each resource once, in its storage version. Omits those that only serve another resource's objects.
+    /// Returns each resource once, in its storage version. Omits those without their own storage (`events.k8s.io`).
     pub(super) fn storage_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
         built_ins().iter().filter(own).chain(custom.map(|version| &version.resource))
     }
 
-    /// The `apiVersion` in which the objects of a resource are stored.
     pub(super) fn storage_version(&self, r: &Resource) -> String {
         let stored = match self.custom.get(r.id.as_ref()) {
             Some(kind) => kind.storage_version().map(|version| &version.resource),
@@ -76,8 +74,7 @@ impl Registry {
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
 
-    /// Whether the custom resource `r` is still served as it was looked up. False once its CRD has changed or been
-    /// deleted.
+    /// Whether the CRD that defines `r` still exists and has not changed since `r` was looked up.
     pub(super) fn is_current(&self, r: &Arc<Resource>) -> bool {
         let kind = self.custom.get(r.id.as_ref());
         kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, r)))

@@ -32,7 +32,7 @@ pub struct Resource {
     pub status: bool,
     /// Whether `scale` is a subresource.
     pub scale: bool,
-    /// Whether `metadata.generation` counts the changes of the desired state.
+    /// Whether the server increments `metadata.generation` when an object's desired state changes.
     pub generation: bool,
     /// Whether an update without `resourceVersion` is accepted.
     pub unconditional_update: bool,
@@ -64,14 +64,14 @@ impl Resource {
         }
     }
 
-    /// `group/version`, or the version alone in the core group.
+    /// Returns the `apiVersion`: `group/version`, or only the version for the core group.
     #[must_use]
     pub fn api_version(&self) -> String {
         let Self { group, version, .. } = self;
         if group.is_empty() { version.to_string() } else { format!("{group}/{version}") }
     }
 
-    /// `plural.group`, as error messages name a resource.
+    /// Returns `plural.group`, the form in which error messages name a resource.
     #[must_use]
     pub fn qualified_name(&self) -> String {
         with_group_suffix(&self.plural, &self.group)

@@ -50,7 +50,8 @@ impl ApiServer {
         Self::starting_at(seed, Timestamp::UNIX_EPOCH)
     }
 
-    /// Like [`Self::new`], but the cluster's initial objects are created at `now`.
+    /// Creates the API server of a new cluster whose initial objects are created at `now`. `seed` determines UIDs and
+    /// generated names.
     #[must_use]
     pub fn starting_at(seed: u64, now: Timestamp) -> Self {
         let mut server = Self {
@@ -123,7 +124,7 @@ impl ApiServer {
         self.store.get(&r.id, namespace, name).ok_or_else(|| ApiError::not_found(r, name))
     }
 
-    /// The objects of one namespace or of all, ordered by namespace and name.
+    /// Returns the objects of `r` in `namespace` (all namespaces if `None`), ordered by namespace and name.
     #[must_use]
     pub fn list(&self, r: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         let objects = self.store.list(&r.id, namespace);
@@ -143,7 +144,7 @@ impl ApiServer {
         self.registry.all().find(known).cloned()
     }
 
-    /// The revision of the latest change.
+    /// Returns the store's current revision, which is the `resourceVersion` of the latest change.
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.store.revision()

@@ -52,7 +52,8 @@ use crate::controllers::client::{ControllerClient, TraceEntry};
 pub use driver::{DriverSignals, SharedRuntime, log_source, run_control_plane};
 pub use topology::{ClusterTopology, VolumeTopology, node_affinity};
 
-/// The maximum number of rounds in one step. More means that controllers keep undoing each other's work.
+/// The maximum number of passes over the controllers and kubelets in one call of `step`. Needing more means that
+/// controllers keep undoing each other's work.
 const MAX_ROUNDS_PER_STEP: usize = 1_000;
 
 /// The configuration of a simulated Kubernetes cluster.
@@ -85,7 +86,6 @@ impl Default for Options {
     }
 }
 
-/// A controller with its work queue and event recorder.
 struct ControlLoop {
     controller: Box<dyn Controller>,
     queue: WorkQueue,
@@ -207,7 +207,7 @@ impl ControlPlane {
         self.kubelets.saved_log(run)
     }
 
-    /// Switches a node, or only its kubelet, off or on.
+    /// Sets the power state of a node: on, off, or on with a kubelet that is down or does not refresh mounted files.
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,

@@ -19,7 +19,6 @@ use crate::{
 /// The zones that nodes are spread over in a cluster with zonal volumes.
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
 
-/// The label and taint key of control plane nodes.
 const CONTROL_PLANE_ROLE: &str = "node-role.kubernetes.io/control-plane";
 
 /// Settings of all worker nodes, including those that join later.
@@ -32,8 +31,8 @@ pub struct WorkerOptions {
 }
 
 impl WorkerOptions {
-    /// Returns the clock offset of the machine that joined the cluster at position `index`. Successive machines get 1,
-    /// -1, 0, 1/2 and -1/2 times `clock_skew`, and then the cycle repeats.
+    /// Returns the clock offset of the machine with join order `index`. The offsets cycle through 1, -1, 0, 0.5 and
+    /// -0.5 times `clock_skew`.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
         const HALF_SKEW_MULTIPLIERS: [i32; 5] = [2, -2, 0, 1, -1];
         self.clock_skew * HALF_SKEW_MULTIPLIERS[index % HALF_SKEW_MULTIPLIERS.len()] / 2
@@ -78,7 +77,6 @@ pub(super) fn initial_machines(count: usize, places: ClusterTopology) -> Vec<Mac
     workers.chain(control_plane).collect()
 }
 
-/// Creates the default StorageClass, `standard`.
 pub(super) fn create_default_storage_class(
     api: &mut ApiServer,
     now: Timestamp,

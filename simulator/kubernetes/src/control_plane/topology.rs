@@ -26,9 +26,9 @@ pub enum VolumeTopology {
     /// Every node can attach the volume.
     #[default]
     Everywhere,
-    /// Only the node on which the volume was provisioned, because it is on a local disk.
+    /// The volume is on a local disk, so only the node on which it was provisioned can attach it.
     Node,
-    /// Only nodes in the zone in which the volume was provisioned. Nodes are spread over three zones.
+    /// Only nodes in the volume's zone can attach it. Nodes are spread over three zones.
     Zone,
 }
 

@@ -100,7 +100,7 @@ impl Controller for CertManager {
     }
 }
 
-/// Issues a certificate and returns it with the CA certificate. An error has cert-manager's wording.
+/// Issues a certificate and returns it with the CA certificate. Error messages match those of real cert-manager.
 fn issue_certificate(
     cluster: &ControllerClient,
     certificate: &Value,

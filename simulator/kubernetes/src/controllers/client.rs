@@ -65,7 +65,7 @@ impl<'a> ControllerClient<'a> {
         self.api.get(resource, namespace, name)
     }
 
-    /// All objects of a namespace, or of all namespaces.
+    /// Returns the objects of `resource` in `namespace`, or in all namespaces if it is `None`.
     #[must_use]
     pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         self.api.list(resource, namespace)
@@ -87,7 +87,7 @@ impl<'a> ControllerClient<'a> {
         self.update_subresource(resource, "status", object)
     }
 
-    /// Updates an object through `subresource`, or directly if that is empty.
+    /// Updates the given subresource of an object, or the object itself if `subresource` is empty.
     pub fn update_subresource(
         &mut self,
         resource: &Resource,

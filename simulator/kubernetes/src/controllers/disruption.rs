@@ -131,7 +131,8 @@ fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, S
     Ok(scales.values().sum())
 }
 
-/// Returns the unexpired `disruptedPods` entries whose pods are not terminating yet, and a requeue at the first expiry.
+/// Returns the `disruptedPods` entries to keep: those that have not expired and whose pod is not terminating yet. Also
+/// returns a requeue for the time at which the first of them expires.
 fn pending_disruptions(
     budget: &Value,
     pods: &[Arc<Value>],

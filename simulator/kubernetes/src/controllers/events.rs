@@ -14,15 +14,15 @@ pub use crate::compat::controllers_events::*;
 
 const MAX_EVENT_BURST: f64 = 25.0;
 const TOKEN_REFILL_PER_SECOND: f64 = 1.0 / 300.0;
-/// How long after its last occurrence a repeated Event still increments the count instead of creating a new Event.
+/// An Event that repeats within this period increments the existing Event's count instead of creating a new one.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// The set of Event fields that a component uses for counts and timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventStyle {
-    /// `source`, `count`, `firstTimestamp` and `lastTimestamp`: controllers and kubelets.
+    /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.
     Counted,
-    /// `eventTime` and `series`: the scheduler.
+    /// Uses `eventTime` and `series`, as the scheduler does.
     Series,
 }
 
@@ -50,7 +50,7 @@ struct TokenBucket {
 }
 
 impl EventRecorder {
-    /// Creates a recorder for `component`. `host` is the node that the component runs on, or empty to name no node.
+    /// Creates a recorder for `component`. `host` is the name of the node that the component runs on, and may be empty.
     #[must_use]
     pub fn new(component: &str, host: &str, style: EventStyle) -> Self {
         Self {

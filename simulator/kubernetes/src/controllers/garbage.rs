@@ -88,8 +88,8 @@ impl GarbageCollector {
         keys.filter_map(|key| find_by_key(api, key)).collect()
     }
 
-    /// Deletes `object` if each of its owners is gone or in foreground deletion. If some other owner remains, keeps
-    /// `object` and only removes its references to the owners that are gone or in foreground deletion.
+    /// Deletes `object` if it has no live owner, meaning one that exists and is not in foreground deletion. Otherwise,
+    /// only removes its references to the owners that are not live.
     fn delete_if_unowned(
         &self,
         cluster: &mut ControllerClient,
@@ -138,8 +138,8 @@ impl GarbageCollector {
         }
     }
 
-    /// Deletes the dependents of an object in foreground deletion, and removes its finalizer once none of them blocks
-    /// it.
+    /// Deletes the dependents of an object that is in foreground deletion. Removes the object's `foregroundDeletion`
+    /// finalizer once no dependent blocks its deletion.
     fn delete_dependents(
         &self,
         cluster: &mut ControllerClient,

@@ -60,7 +60,6 @@ impl Controller for NamespaceController {
     }
 }
 
-/// The objects and finalizers that remain in a terminating namespace.
 #[derive(Debug, Default)]
 struct RemainingContent {
     /// The number of remaining objects, keyed by `RESOURCE.GROUP`.
@@ -127,7 +126,6 @@ impl RemainingContent {
     }
 }
 
-/// Writes the remaining content to the namespace's status conditions, if they have changed.
 fn update_conditions(
     cluster: &mut ControllerClient,
     name: &str,

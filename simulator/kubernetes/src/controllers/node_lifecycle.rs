@@ -28,7 +28,7 @@ pub use crate::compat::controllers_node_lifecycle::*;
 const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";
 const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
-/// How long pods remain after their Node is deleted.
+/// How long after a Node's deletion its pods are force-deleted.
 const ORPHANED_POD_DELETION_DELAY: SignedDuration = SignedDuration::from_secs(40);
 
 /// The conditions that the kubelet of a healthy node reports, as (type, status, reason, message).
@@ -111,7 +111,6 @@ impl NodeLifecycleController {
         deadline + SignedDuration::from_nanos(i64::try_from(wait).unwrap_or(0))
     }
 
-    /// Force-deletes the pods of a deleted Node once `ORPHANED_POD_DELETION_DELAY` has passed.
     fn delete_orphaned_pods(
         &mut self,
         cluster: &mut ControllerClient,

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::object::{Meta, timestamp_from_json};
 pub use crate::compat::controllers_pods::*;
 
-/// `status.phase`; empty before the server or a kubelet has set one.
+/// Returns the pod's `status.phase`, or an empty string if it is not set yet.
 #[must_use]
 pub fn phase(pod: &Value) -> &str {
     pod.text("/status/phase")

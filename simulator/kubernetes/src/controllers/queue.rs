@@ -31,9 +31,9 @@ pub trait Controller: Send {
 /// When to reconcile an object again if it does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requeue {
-    /// Only after the next change.
+    /// Reconcile the object again only when it changes.
     No,
-    /// No later than this time.
+    /// Reconcile the object again no later than this time.
     At(Timestamp),
 }
 

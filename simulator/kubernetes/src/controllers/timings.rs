@@ -99,8 +99,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Multiplies every latency by `factor`. Periods and timeouts are configuration that does not depend on load, so
-    /// they are unchanged.
+    /// Multiplies every latency by `factor`. Periods and timeouts stay the same, because they are configured values
+    /// that do not depend on load.
     #[must_use]
     pub fn slowed_by(mut self, factor: i32) -> Self {
         let reactions = [

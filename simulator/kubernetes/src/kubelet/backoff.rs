@@ -22,7 +22,8 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns the whole back-off delay, not the remainder, if the failure at `failed` is still in back-off at `now`.
+    /// Returns the back-off delay if a failure at time `failed` may not be retried yet at `now`. The result is the full
+    /// delay, not the time that remains.
     #[must_use]
     pub fn active_delay(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
         let entry = self.unexpired_entry(failed)?;

@@ -16,7 +16,6 @@ use crate::{controllers::object::Meta, runtime::ContainerId};
 /// The actual state of a container, which the kubelet may not have observed yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RuntimeState {
-    /// The container has never run.
     Fresh,
     Running {
         id: ContainerId,
@@ -25,7 +24,6 @@ pub(super) enum RuntimeState {
     Exited(ContainerExit),
 }
 
-/// The reason a container cannot start, reported in its `waiting` state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WaitingReason {
     pub(super) reason: String,
@@ -106,7 +104,6 @@ impl ContainerWorker {
         }
     }
 
-    /// Returns the container ID of the run before the latest.
     pub(super) fn previous_id(&self) -> Option<ContainerId> {
         self.last.as_ref().map(|ended| ended.id)
     }
@@ -144,7 +141,6 @@ impl ContainerWorker {
         }
     }
 
-    /// Updates the reported state from the container's actual state.
     pub(super) fn update_reported_state(&mut self, now: Timestamp) {
         let state = match (&self.state, &self.blocked) {
             (RuntimeState::Running { id, since }, _) => {
@@ -204,7 +200,7 @@ impl ContainerWorker {
         probe.is_none_or(|probe| probe.has_passed(id))
     }
 
-    /// Returns the target for probes, or `None` unless the container is running and the kubelet has observed that run.
+    /// Returns the container to probe, or `None` if it is not running or the kubelet has not yet seen it start.
     pub(super) fn probe_target(&self, terminating: bool) -> Option<ProbeTarget> {
         let ReportedState::Running { id, since } = self.reported.state else {
             return None;
@@ -230,7 +226,6 @@ impl ContainerWorker {
         }
     }
 
-    /// Returns the time of the next due probe, start or kill.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         let seen = matches!(self.reported.state, ReportedState::Running { id, .. } if self.running_id() == Some(id));
         let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next_attempt_time);

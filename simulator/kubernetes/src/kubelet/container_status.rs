@@ -63,7 +63,6 @@ pub struct ContainerView {
     pub started: bool,
 }
 
-/// Builds a `containerStatuses` entry from a container's spec and observed state.
 pub(super) fn container_status(container: &Value, view: &ContainerView) -> Value {
     let image = container.text("/image");
     let mut status = json!({

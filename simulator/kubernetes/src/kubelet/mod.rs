@@ -88,7 +88,6 @@ pub struct Kubelets {
     timings: Timings,
     draw: DelaySampler,
     nodes: BTreeMap<String, Kubelet>,
-    /// The next sync time of each pod.
     syncs: DelayQueue<PodLocation>,
     running: BTreeMap<ContainerId, PodLocation>,
     token: u64,
@@ -230,7 +229,7 @@ impl Kubelets {
         workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
-    /// Switches a node, or its kubelet alone, off or on.
+    /// Sets the power state of a node: on, off, or on with a kubelet that is down or does not refresh mounted files.
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,
@@ -391,7 +390,6 @@ fn is_own_write(worker: &PodWorker, change: &ObjectChange) -> bool {
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
-/// Returns the time of a kubelet's last heartbeat at or before `now`.
 fn last_heartbeat(now: Timestamp, phase: SignedDuration, period: SignedDuration) -> Timestamp {
     let period = period.as_nanos().max(1);
     let since = (now.as_nanosecond() - phase.as_nanos()).rem_euclid(period);

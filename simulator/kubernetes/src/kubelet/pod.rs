@@ -117,12 +117,10 @@ impl PodWorker {
         self.next_deadline()
     }
 
-    /// Whether the pod has a sandbox, and thus a network, on its node.
     pub(super) fn has_sandbox(&self) -> bool {
         self.sandbox
     }
 
-    /// Returns the earliest time at which the pod has work due.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         if self.stage == PodStage::Gone {
             return None;
@@ -207,7 +205,7 @@ impl PodWorker {
         }
     }
 
-    /// Schedules staggered starts for all containers that may run now.
+    /// Schedules the start of each container that may run now, one after another.
     pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
         let (mut at, runnable) = (context.now(), self.runnable_containers());
         for container in &mut self.containers[runnable] {
@@ -272,7 +270,7 @@ impl PodWorker {
         self.containers.iter().any(|container| container.blocked.is_some())
     }
 
-    /// Brings the files of mounted ConfigMaps and Secrets up to date.
+    /// Updates the files of mounted ConfigMaps and Secrets to their current contents.
     fn refresh_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let Ok(fresh) =
@@ -301,7 +299,6 @@ impl PodWorker {
         }
     }
 
-    /// Writes the pod's status if it differs from the one on the API server.
     pub(super) fn write_status(&mut self, context: &mut PodContext) {
         if self.removed {
             return;
@@ -388,7 +385,6 @@ fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
         .collect()
 }
 
-/// Returns the first feature in the pod's spec that the simulator does not model, if any.
 fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {
     let spec = &pod["spec"];
     if !pod.items("/spec/ephemeralContainers").is_empty() {

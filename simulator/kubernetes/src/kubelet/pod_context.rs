@@ -27,7 +27,7 @@ pub(super) struct PodContext<'a, 'b> {
 pub(super) struct NodeInfo {
     pub(super) name: String,
     pub(super) ip: String,
-    /// The offset of this kubelet's relists within the relist period.
+    /// The offset within the relist period at which this kubelet polls its containers' states (the PLEG relist).
     pub(super) phase: SignedDuration,
     /// How far the node's clock is ahead of the API server's.
     pub(super) clock_offset: SignedDuration,

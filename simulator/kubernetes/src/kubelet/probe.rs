@@ -39,7 +39,7 @@ impl ProbeKind {
         }
     }
 
-    /// Returns the verdict assumed for a new container before any attempt.
+    /// Returns whether a new container counts as passing before its first probe, or `None` if that is unknown.
     fn initial_verdict(self) -> Option<bool> {
         match self {
             Self::Startup => None,
@@ -51,7 +51,7 @@ impl ProbeKind {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeSettings {
-    /// The request to make.
+    /// The HTTP request (or TCP connection) that the probe makes.
     pub http: HttpProbe,
     initial_delay: SignedDuration,
     period: SignedDuration,
@@ -136,9 +136,9 @@ fn port_and_path<'a>(
     Ok((port.into(), "/health?etcdctl"))
 }
 
-/// Returns the local port that an `etcdctl endpoint health` command queries. The command does a linearizable read and
-/// lists alarms, like `/health`, so it is simulated as a request to that path. The query string tells a simulated
-/// learner to reject it.
+/// Returns the local port that an `etcdctl endpoint health` command queries, or `None` for any other command. Like
+/// etcd's `/health`, the command does a linearizable read and lists alarms, so it is simulated as a request to
+/// `/health?etcdctl`. That query string makes a simulated learner reject the request.
 fn etcdctl_health_port(command: &Value) -> Option<u16> {
     let arguments = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, command): (Vec<_>, Vec<_>) = arguments.partition(|it| it.starts_with('-'));
@@ -224,14 +224,16 @@ impl Probe {
         self.next = now;
     }
 
-    /// Advances the next attempt by whole periods to `now` or later, skipping those missed while no container ran.
+    /// Skips the attempts that were missed while no container ran, by moving the next one forward in whole periods
+    /// until it is at or after `now`.
     pub fn skip_missed(&mut self, now: Timestamp) {
         while self.next < now {
             self.next += self.settings.period;
         }
     }
 
-    /// Starts an attempt with ID `token` and returns true, if one is due and the state of `target` allows this probe.
+    /// Starts a probe attempt with ID `token` if one is due and the container's state allows this kind of probe.
+    /// Returns whether it started one.
     pub fn start_attempt(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
@@ -255,7 +257,8 @@ impl Probe {
         true
     }
 
-    /// Records the result of the attempt with ID `token`. Returns the new verdict if it changed.
+    /// Records the result of the attempt with ID `token`. If that changes whether the probe counts as passing, returns
+    /// the new state.
     pub fn finish_attempt(&mut self, token: u64, success: bool) -> Option<bool> {
         if self.in_flight != Some(token) {
             return None;

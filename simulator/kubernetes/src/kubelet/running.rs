@@ -223,7 +223,7 @@ impl PodWorker {
         self.relist_at = Some(context.next_relist_time());
     }
 
-    /// Schedules a later pod sync that retries the container's start.
+    /// Schedules a pod sync that will try again to start the container at `index`.
     fn schedule_retry(&mut self, index: usize, context: &mut PodContext) {
         let at = context.time_after(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);

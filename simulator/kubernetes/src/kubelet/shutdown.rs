@@ -41,7 +41,6 @@ impl PodWorker {
         self.schedule_teardown_if_stopped(context);
     }
 
-    /// Schedules the pod's teardown once its last container has stopped.
     pub(super) fn schedule_teardown_if_stopped(&mut self, context: &mut PodContext) {
         let running = self.containers.iter().any(|container| container.running_id().is_some());
         if self.stage != PodStage::Stopping || running {

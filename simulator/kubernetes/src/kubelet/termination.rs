@@ -8,13 +8,10 @@
 
 use serde_json::Value;
 
-/// The maximum number of bytes taken from the container log.
 const MAX_LOG_BYTES: usize = 2048;
-/// The maximum number of bytes taken from `/dev/termination-log`.
 const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 /// The maximum combined size of a pod's termination messages, in bytes.
 const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
-/// The maximum number of lines taken from the container log.
 const MAX_LOG_LINES: usize = 80;
 
 /// Returns a container's termination message, which may be empty. `containers` is the pod's container count, and

@@ -63,7 +63,7 @@ pub fn container_mounts(
     container_mounts_with_env(container, volumes, &BTreeMap::new())
 }
 
-/// Like [`container_mounts`], but expands `subPathExpr` with the given environment variables.
+/// Returns the contents of a container's volume mounts by mount path, expanding `subPathExpr` with `variables`.
 pub(super) fn container_mounts_with_env(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,

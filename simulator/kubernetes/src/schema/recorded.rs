@@ -61,7 +61,6 @@ fn without_server_metadata(object: &Value) -> Value {
     object
 }
 
-/// Appends a readable description of each difference between two values to `all`.
 fn collect_differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String>) {
     match (found, expected) {
         (Value::Object(a), Value::Object(b)) => {

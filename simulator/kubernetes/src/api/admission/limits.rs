@@ -81,7 +81,6 @@ fn limits_of_type<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &
 }
 
 impl ApiServer {
-    /// Rejects a pod or PVC whose resources are outside the namespace's LimitRanges.
     pub(super) fn check_limits(&self, r: &Resource, object: &Value) -> ApiResult<()> {
         let Some(check) = r.rules.limits else {
             return Ok(());
@@ -152,8 +151,9 @@ impl LimitCheck<'_> {
         }
     }
 
-    /// Returns a violation message if `breaks` is true for the request or limit of resource `name`, or if the one that
-    /// `required` names (`"request"` or `"limit"`) is missing. `bound` and `enforced` describe the rule in the message.
+    /// Checks resource `name` against one LimitRange bound, and returns a message if it fails. `bound` is `"minimum"`
+    /// or `"maximum"`, `enforced` is the bound's value, and `breaks` tests whether an amount violates it. The amount
+    /// that `required` names (`"request"` or `"limit"`) must be set.
     fn bound_violation(
         &self,
         bound: &str,

@@ -1,4 +1,4 @@
-//! Control plane outages, during which built-in controllers cannot write. This module does not affect HTTP clients.
+//! Simulated outages in which the API server rejects writes from built-in controllers. HTTP clients are not affected.
 //!
 //! Invariants: kubelet updates and events are still accepted; other writes resume only after all overlapping outages
 //! have ended.
@@ -40,7 +40,8 @@ impl ApiServer {
         self.outages.retain(|it| *it != outage);
     }
 
-    /// Returns `self` if the component `manager` may write now. During an outage, fails for all but the kubelet.
+    /// Fails if an outage blocks writes from the component `manager`, and otherwise returns `self`. The kubelet is
+    /// never blocked.
     pub(crate) fn check_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),

@@ -12,7 +12,6 @@ use crate::{
     object::Meta,
 };
 
-/// Sets a new pod's priority and preemption policy from its PriorityClass.
 pub(crate) fn resolve_pod_priority(
     api: &ApiServer,
     r: &Resource,

@@ -1,5 +1,5 @@
-//! The ResourceQuota admission plugin: rejects writes that exceed a quota and charges the rest. The quota controller
-//! releases usage.
+//! The ResourceQuota admission plugin: rejects a write that would exceed a quota, and otherwise adds it to the quota's
+//! usage. The quota controller lowers the usage again after deletions.
 //!
 //! Invariants: a quota is not enforced until its status is populated.
 
@@ -23,7 +23,7 @@ const REQUIRED_CONTAINER_RESOURCES: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 
 impl ApiServer {
-    /// Charges a new or changed object to the quotas of its namespace.
+    /// Adds a new or changed object's resources to the usage of its namespace's quotas. Fails if a quota is exceeded.
     pub(super) fn charge_quotas(
         &mut self,
         writer: &WriteContext,

@@ -24,8 +24,8 @@ pub(crate) fn containers(spec: &Value) -> impl Iterator<Item = &Value> {
     lists.into_iter().filter_map(Value::as_array).flatten()
 }
 
-/// Returns a pod's effective `"requests"` or `"limits"`, as `part` selects. For each resource, this is the sum over the
-/// containers, or the highest value of any init container if that is greater.
+/// Returns a pod's effective requests or limits; `part` is `"requests"` or `"limits"`. For each resource, this is the
+/// greater of the sum over all containers and the highest value of any init container.
 pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();
@@ -50,12 +50,10 @@ pub(super) fn object_usage(r: &Resource, object: &Value) -> ResourceAmounts {
     used
 }
 
-/// Returns a usage of 1 for the resource `name`.
 pub(crate) fn single_unit_usage(name: &str) -> ResourceAmounts {
     ResourceAmounts::from([(name.to_owned(), Amount::from_count(1))])
 }
 
-/// Returns the total quota usage of all objects in a namespace.
 #[must_use]
 pub(crate) fn namespace_usage(api: &ApiServer, namespace: &str) -> BTreeMap<String, Amount> {
     let mut total = ResourceAmounts::new();

@@ -145,7 +145,6 @@ impl UsedNames {
     }
 }
 
-/// Returns a conflict message for each requested name that another CRD already uses.
 fn name_conflicts(desired: &Value, current: &Value, taken: &BTreeSet<String>) -> Vec<String> {
     let names = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();

@@ -52,7 +52,7 @@ impl ApiServer {
         }
     }
 
-    /// Subscribes to the time at which the CRD controllers next have work to do.
+    /// Returns a receiver that holds the time at which the CRD controllers next have work, or `None` if they have none.
     #[must_use]
     pub fn due(&self) -> watch::Receiver<Option<Timestamp>> {
         self.crd_queue.next.subscribe()

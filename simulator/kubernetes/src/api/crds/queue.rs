@@ -8,7 +8,6 @@ use tokio::sync::watch;
 /// Delay before the API server's CRD controllers see a change.
 const CONTROLLER_DELAY: SignedDuration = SignedDuration::from_millis(10);
 
-/// CRDs waiting to be reconciled, each with its due time.
 pub(crate) struct CrdQueue {
     tasks: BTreeMap<String, QueuedCrd>,
     pub(super) next: watch::Sender<Option<Timestamp>>,

@@ -24,7 +24,6 @@ pub(crate) fn encode_base64(bytes: &[u8]) -> String {
     text
 }
 
-/// Decodes a base64 JSON string. Returns `None` if it is invalid.
 pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
     let ByteString(bytes) = serde_json::from_value(value.clone()).ok()?;
     Some(bytes)

@@ -16,12 +16,11 @@ use crate::{
     object::Meta,
 };
 
-/// The properties and hooks of one resource kind. Kinds take unset fields from [`Kind::DEFAULTS`].
+/// The properties and hooks of one resource kind. Each kind overrides some fields of [`Kind::DEFAULTS`].
 #[derive(Debug)]
 pub(crate) struct Kind {
     /// The storage key: `plural.group`, or just the plural in the core group.
     pub id: &'static str,
-    /// API group and version.
     pub api: (&'static str, &'static str),
     /// The plural, singular and kind names.
     pub names: [&'static str; 3],
@@ -42,18 +41,15 @@ pub(crate) struct Kind {
     pub created_by_update: bool,
     /// Whether a cluster-scoped kind supports `deletecollection`. Namespaced kinds always do.
     pub delete_collection: bool,
-    /// Names of objects that cannot be deleted.
     pub undeletable: &'static [&'static str],
-    /// The deprecation warning sent to clients that use this kind.
     pub deprecation: Option<&'static str>,
     /// The etcd key prefix that a real server uses, if it is not the plural name.
     pub etcd_prefix: &'static str,
-    /// Set if this kind has no storage of its own: converts to and from the objects that another kind stores.
+    /// Conversions to and from the stored form, for a kind that serves another kind's objects (`events.k8s.io` Events).
     pub view: Option<ApiConversion>,
 
     /// Validates an object name. Returns the error message if it is invalid.
     pub check_name: fn(&str) -> Option<String>,
-    /// Sets default values for absent fields.
     pub default: fn(&mut Value),
     /// Mutating admission for a new object; may reject it. The fields that it sets have no field manager.
     pub admit: fn(&mut ApiServer, &mut Value) -> Result<(), ApiError>,
@@ -61,13 +57,12 @@ pub(crate) struct Kind {
     pub prepare_create: fn(&mut Value),
     /// Restores from the live object the fields that an update must not change (`PrepareForUpdate`).
     pub prepare_update: fn(&mut Value, &Value),
-    /// Mutating admission for an updated object.
+    /// Hook that fills in server-set fields on an update, such as a pod's default tolerations.
     pub complete: fn(&mut Value),
     /// Returns an object's validation errors, without considering its previous state.
     pub validate: fn(&Value) -> Vec<StatusCause>,
     /// Returns the validation errors of an update, given the new and the live object.
     pub validate_update: fn(&Value, &Value) -> Vec<StatusCause>,
-    /// Returns the validation errors of an object's status.
     pub validate_status: fn(&Value) -> Vec<StatusCause>,
     /// Validating admission for an update, given the new and the live object.
     pub admit_update: fn(&ApiServer, &Value, &Value) -> Result<(), ApiError>,
@@ -83,17 +78,16 @@ pub(crate) struct Kind {
     /// Whether an update can increase an object's quota usage.
     pub grows: bool,
 
-    /// Returns the deletion grace period in seconds, given the requested one.
+    /// Returns the grace period, in seconds, for deleting an object, given the period that the client requested.
     pub grace: Option<fn(&Value, Option<i64>) -> i64>,
-    /// Marks an object as terminating. If `None`, the server sets the object's grace period and increments its
-    /// generation.
+    /// Hook that marks an object as terminating. If it is `None`, the server instead sets the object's grace period and
+    /// increments its generation.
     pub mark: Option<fn(Timestamp, &mut Value)>,
     /// Whether an object's deletion is blocked even though `metadata.finalizers` is empty.
     pub is_held: fn(&Value) -> bool,
 
     /// Fields supported by field selectors, in addition to name and namespace.
     pub selectable: &'static [&'static str],
-    /// The table columns that `kubectl get` shows.
     pub columns: &'static [TableColumn],
     /// Returns an object's row in the `kubectl get` table.
     pub cells: fn(Timestamp, &Value) -> Vec<Value>,
@@ -158,7 +152,7 @@ impl Kind {
     };
 }
 
-/// Kinds are compared by address.
+/// Two `Kind` values are equal only if they are at the same memory address.
 impl PartialEq for Kind {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)

@@ -1,4 +1,4 @@
-//! The LimitRange kind. `admission` enforces it on pods and PVCs.
+//! The LimitRange kind. The `admission` module enforces LimitRanges on pods and PVCs.
 
 use std::borrow::Cow::Borrowed;
 
@@ -16,7 +16,8 @@ pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
     ..Kind::DEFAULTS
 });
 
-/// Defaults a LimitRange's container limits: `default` from `max`, and `defaultRequest` from `default` or `min`.
+/// Fills in a LimitRange's container entries: a missing `default` is copied from `max`, and a missing `defaultRequest`
+/// from `default` or `min`.
 fn set_defaults(range: &mut Value) {
     let limits = range["spec"]["limits"].as_array_mut();
     for limit in limits.into_iter().flatten() {

@@ -135,7 +135,6 @@ pub(super) fn prepare_for_update(
     Ok(())
 }
 
-/// Returns an object's validation errors, without considering its previous state.
 pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
     [metadata_validation::validate(r, object), (r.rules.validate)(object)].concat()
 }
@@ -161,7 +160,6 @@ fn set_if_empty(fields: &mut Fields, name: &str, value: impl Into<Value>) {
     }
 }
 
-/// Iterates mutably over the objects in the list field `name`.
 fn list_objects_mut<'a>(
     fields: &'a mut Fields,
     name: &str,

@@ -103,7 +103,7 @@ fn admit(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
     Ok(())
 }
 
-/// Adds the default tolerations for not-ready and unreachable nodes, unless the pod has its own.
+/// Adds the default tolerations for not-ready and unreachable nodes, unless the pod already tolerates those taints.
 fn add_default_tolerations(spec: &mut Map<String, Value>) {
     let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
     let Value::Array(tolerations) = tolerations else {
@@ -144,7 +144,6 @@ fn sync_pod_ips(pod: &mut Value) {
     }
 }
 
-/// Returns a pod's QoS class, based on the requests and limits of all its containers.
 fn qos_class(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;

@@ -1,4 +1,4 @@
-//! The PriorityClass resource. `admission` sets a pod's priority from its class.
+//! The PriorityClass resource. The `admission` module sets a pod's priority from its class.
 
 use std::borrow::Cow::Borrowed;
 

@@ -1,4 +1,4 @@
-//! The ResourceQuota resource. `admission` counts usage and enforces the quotas.
+//! The ResourceQuota resource. The `admission` module counts usage and enforces the quotas.
 
 use std::borrow::Cow::Borrowed;
 

@@ -34,7 +34,6 @@ pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
     ..workload::KIND_DEFAULTS
 });
 
-/// Fields of a StatefulSet's spec that may change.
 const MUTABLE_SPEC_FIELDS: [&str; 7] = [
     "replicas",
     "ordinals",

@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use crate::api::Resource;
 
-/// Converts a stored object to the group and version of `r`.
 pub(crate) fn to_served_version(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
     let version = r.api_version();
     if stored["apiVersion"] == *version {

@@ -40,7 +40,6 @@ const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";
 
 pub(crate) enum DeleteOutcome {
-    /// The object was removed from storage.
     Gone(Arc<Value>),
     /// The object has a `deletionTimestamp` but still exists.
     Marked(Arc<Value>),
@@ -96,7 +95,6 @@ impl ApiServer {
     }
 }
 
-/// Checks the UID and `resourceVersion` preconditions in `options` against `live`.
 pub(crate) fn check_preconditions(
     r: &Resource,
     live: &Value,
@@ -122,7 +120,7 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// Sets the `foregroundDeletion` or `orphan` finalizer that `propagation` requires, and removes those that it does not.
+/// Replaces the object's `foregroundDeletion` and `orphan` finalizers with the one that `propagation` needs, if any.
 /// Does nothing if `propagation` is `None`.
 fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation>) {
     let Some(propagation) = propagation else {

@@ -1,4 +1,4 @@
-//! Applies patches and tracks `managedFields` by calling `schema`, and converts its errors to API errors.
+//! Applies patches and updates `managedFields` through the `schema` module, and converts its errors to API errors.
 //!
 //! Invariants: the live object is not modified. The patched copy goes through a normal update.
 
@@ -10,7 +10,6 @@ use crate::{
     schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema},
 };
 
-/// The patch type, selected by the request's media type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PatchKind {
     Json,
@@ -65,7 +64,6 @@ impl ApiServer {
         tracked
     }
 
-    /// Returns the result of a server-side apply of `applied` to `live`.
     pub(crate) fn apply_server_side(
         &self,
         writer: &WriteContext,

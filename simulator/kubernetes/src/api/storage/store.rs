@@ -22,7 +22,7 @@ type Collection = BTreeMap<String, ObjectsByName>;
 /// How long the store keeps history. Every five minutes, kube-apiserver compacts history older than five minutes.
 const HISTORY_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
-/// Events live for an hour after they were last written: `kube-apiserver --event-ttl`.
+/// How long an Event is kept after its last write (`kube-apiserver --event-ttl`).
 const EVENT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub(crate) struct Store {
     /// Writes of Event objects, oldest first, used to expire them.
     events: VecDeque<Arc<Change>>,
     churn: BTreeMap<String, ChurnCount>,
-    /// The watch cache window of each resource.
+    /// For each resource, the revisions that its watch cache still holds.
     windows: BTreeMap<Arc<str>, WatchCacheWindow>,
     wake: watch::Sender<u64>,
 }
@@ -98,7 +98,6 @@ impl Store {
         }
     }
 
-    /// Returns an independent copy with the same objects and history.
     pub(crate) fn snapshot(&self) -> Self {
         Self {
             collections: self.collections.clone(),
@@ -147,7 +146,6 @@ impl Store {
             .flat_map(|(_, names)| names.values())
     }
 
-    /// Stores an object under its `metadata.namespace` and `metadata.name`.
     pub(crate) fn put(&mut self, now: Timestamp, resource: &str, mut object: Value) -> Arc<Value> {
         self.revision += 1;
         object["metadata"]["resourceVersion"] = self.revision.to_string().into();
@@ -192,7 +190,6 @@ impl Store {
         }
     }
 
-    /// Removes an object and returns its final state.
     pub(crate) fn remove(
         &mut self,
         now: Timestamp,
@@ -231,7 +228,6 @@ impl Store {
         Some(self.history.range(skip.min(self.history.len())..))
     }
 
-    /// Returns the oldest revision from which a watch of `resource` can start.
     pub(crate) fn oldest_watchable_revision(&self, resource: &str) -> u64 {
         self.windows.get(resource).map_or(0, WatchCacheWindow::oldest_watchable_revision)
     }
@@ -310,7 +306,6 @@ impl Store {
     }
 }
 
-/// Returns an object's namespace and name.
 pub(crate) fn object_key(object: &Value) -> (String, String) {
     (object.namespace().to_owned(), object.name().to_owned())
 }

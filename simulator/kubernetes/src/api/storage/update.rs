@@ -157,8 +157,8 @@ impl ApiServer {
         self.commit(writer, r, object)
     }
 
-    /// Whether `shown`, an object as clients see it, equals the stored object after conversion to the storage version.
-    /// The two can differ if the object was stored under an earlier version of its CRD.
+    /// Whether storing `shown` (an object in its served version) would leave the stored object unchanged. Even an
+    /// unedited object can differ if it was stored under an earlier version of its CRD.
     fn matches_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
         self.store.get(&r.id, shown.namespace(), shown.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, shown) || **stored == self.to_stored(r, (**shown).clone())
@@ -196,7 +196,8 @@ fn check_preconditions(
     Ok(())
 }
 
-/// Returns a conflict if `object` has a UID other than `stored`, the stored object's UID (empty if none exists).
+/// Fails with a conflict if `object` has a UID that differs from `stored`. `stored` is the UID of the stored object, or
+/// empty if there is no such object.
 pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored {

@@ -8,11 +8,11 @@ use std::collections::VecDeque;
 
 use jiff::{SignedDuration, Timestamp};
 
-/// The lower and upper bounds of the watch cache's capacity.
+/// The smallest capacity of the watch cache, as a number of changes.
 const MIN_CAPACITY: usize = 100;
 const MAX_CAPACITY: usize = 100 * 1024;
 
-/// A full cache grows if its oldest change is younger than this.
+/// A full watch cache doubles its capacity if its oldest change is more recent than this period.
 const CHANGE_FRESHNESS_PERIOD: SignedDuration = SignedDuration::from_secs(75);
 
 /// The revisions in the watch cache of one resource, oldest first.
@@ -20,7 +20,6 @@ const CHANGE_FRESHNESS_PERIOD: SignedDuration = SignedDuration::from_secs(75);
 pub(crate) struct WatchCacheWindow {
     capacity: usize,
     changes: VecDeque<(u64, Timestamp)>,
-    /// Whether any change has been evicted.
     has_evicted: bool,
 }
 
@@ -53,7 +52,7 @@ impl WatchCacheWindow {
         }
     }
 
-    /// Returns the revision after which all changes are still cached.
+    /// Returns the oldest revision from which a watch can start: all later changes are still cached.
     pub(crate) fn oldest_watchable_revision(&self) -> u64 {
         let oldest = self.changes.front().filter(|_| self.has_evicted);
         oldest.map_or(0, |(revision, _)| revision - 1)

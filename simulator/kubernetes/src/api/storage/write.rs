@@ -28,7 +28,6 @@ const SIZE_CHECK_MIN_BYTES: usize = 4 * 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct WriteContext<'a> {
     pub(crate) now: Timestamp,
-    /// The field manager name to record in `managedFields`.
     pub(crate) manager: &'a str,
     pub(crate) dry_run: bool,
     pub(crate) validation: FieldValidation,
@@ -87,7 +86,6 @@ impl WriteOutcome {
 }
 
 impl ApiServer {
-    /// Converts an object of resource `r` to its storage version.
     pub(super) fn to_stored(&self, r: &Resource, object: Value) -> Value {
         conversion::to_storage_version(r, &self.registry.storage_version(r), object)
     }

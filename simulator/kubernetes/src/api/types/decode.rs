@@ -159,8 +159,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `finest`, which is in units of
-    /// 1e-9. Kubernetes rounds the quantities in resource lists to 1e-3 (`SetDefaults_ResourceList`).
+    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `finest` billionths. Kubernetes
+    /// rounds the quantities in resource lists to thousandths (`SetDefaults_ResourceList`).
     fn decode_quantity(&self, value: &mut Value, finest: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
@@ -223,7 +223,7 @@ fn decode_time(value: &mut Value) -> DecodeResult {
     Ok(())
 }
 
-/// Returns Go's error for parsing `text` with the time format `layout`: `part` cannot be parsed as `expected`.
+/// Builds Go's `time.Parse` error: the substring `part` of `text` does not match the element `expected` of `layout`.
 fn time_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
     let why = format!("cannot parse {part:?} as {expected:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))

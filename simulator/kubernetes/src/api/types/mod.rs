@@ -31,7 +31,7 @@ pub(super) enum GoType {
     Any,
     List(Box<GoType>),
     Map(Box<GoType>),
-    /// A struct, by its name in the table.
+    /// A struct, identified by its name in the [`TypeTable`].
     Struct(Arc<str>),
     /// A union of two types, used by some fields of CRD schemas.
     Either(Box<GoType>, Box<GoType>),
@@ -55,7 +55,7 @@ pub(super) struct GoField {
     pub(super) keeps_zero: bool,
 }
 
-/// All types that the built-in kinds use.
+/// The Go types of the built-in kinds and of all their fields.
 #[derive(Debug, Default)]
 pub(super) struct TypeTable {
     structs: BTreeMap<Arc<str>, GoStruct>,
@@ -76,7 +76,6 @@ impl TypeTable {
         self.structs.get(name)
     }
 
-    /// The type of `metadata` in every kind.
     pub(super) fn object_meta() -> GoType {
         GoType::Struct("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta".into())
     }
@@ -150,7 +149,6 @@ fn named_type(name: &str) -> GoType {
 }
 
 impl GoType {
-    /// The name of the type in a Go error message.
     fn go_name(&self, types: &TypeTable) -> String {
         match self {
             Self::Text | Self::Base64 => "string".to_owned(),

@@ -46,7 +46,6 @@ impl ApiServer {
             .then_some(arrived + REVISION_WAIT_TIMEOUT)
     }
 
-    /// Returns the custom resource whose collection is served at `path`.
     fn custom_resource_at(&self, path: &str) -> Option<&Resource> {
         let mut parts = path.strip_prefix("/apis/")?.split('/');
         let (group, version) = (parts.next()?, parts.next()?);

@@ -88,7 +88,6 @@ impl ApiServer {
         self.update_object(&writer, &PODS, "status", marked).map(drop)
     }
 
-    /// Consumes one disruption from the PodDisruptionBudget that covers the pod, if there is one.
     fn consume_disruption_budget(&mut self, writer: &WriteContext, pod: &Value) -> ApiResult<()> {
         let phase = pod["status"]["phase"].as_str().unwrap_or_default();
         if matches!(phase, "Pending" | "Succeeded" | "Failed") || pod.is_terminating() {

@@ -131,7 +131,6 @@ impl ApiServer {
     }
 }
 
-/// Returns the error for a `resourceVersion` that is newer than the store's current revision.
 pub(crate) fn revision_too_large_error(requested: u64, current: u64) -> ApiError {
     let message = format!("Timeout: Too large resource version: {requested}, current: {current}");
     ApiError::new(504, "Timeout", message).with_details(serde_json::json!({

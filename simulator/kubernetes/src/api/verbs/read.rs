@@ -150,7 +150,7 @@ impl ApiServer {
     }
 }
 
-/// Converts an "invalid resource version" error to a 500, as `get` and `watch` report it. `list` reports a 400.
+/// Converts an "invalid resource version" error to the 500 that `get` and `watch` return. `list` returns a 400.
 fn into_internal_error(error: ApiError) -> ApiError {
     let why = error.message.trim_start_matches("invalid resource version: ");
     ApiError::new(500, "", why)

@@ -73,12 +73,12 @@ impl<'a> ApiCall<'a> {
         if value.is_empty() { "application/json" } else { value }
     }
 
-    /// Returns the client's name: its `User-Agent` up to the first `/`.
     pub(crate) fn client_name(&self) -> &'a str {
         client_name(self.request)
     }
 
-    /// Rejects a `fieldManager` that is too long or has control characters. The error names `options` as its kind.
+    /// Rejects a `fieldManager` that is too long or has control characters. `options` is the kind to name in the error,
+    /// such as `CreateOptions`.
     fn check_field_manager(&self, options: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
@@ -183,7 +183,6 @@ impl ApiServer {
         }
     }
 
-    /// Resolves a URL path to its resource, namespace, name and subresource.
     pub(super) fn resolve_target(&self, path: &str) -> ApiResult<Target> {
         let segments: Vec<String> = path.trim_matches('/').split('/').map(percent_decode).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
@@ -238,8 +237,8 @@ impl ApiServer {
     }
 }
 
-/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` for a patch, and if the body is
-/// not protobuf or cannot be decoded. The handler reports such errors later, when it knows the expected kind.
+/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` for a patch, a body that is not
+/// protobuf, or one that cannot be decoded. The handler reports decoding errors later, when it knows the expected kind.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE);
     let is_protobuf = content_type

@@ -65,8 +65,8 @@ impl ApiServer {
         Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
     }
 
-    /// Applies the patch `given` to the `Scale` of `live`, or replaces the `Scale` with `given` if `kind` is `None`.
-    /// Returns `live` as updated.
+    /// Writes the `scale` subresource of `live` and returns the updated object. `given` is a patch of type `kind`, or a
+    /// complete `Scale` if `kind` is `None`.
     fn write_scale(
         &mut self,
         call: &ApiCall,
@@ -123,7 +123,6 @@ impl ApiServer {
     }
 }
 
-/// Whether the request body has both `kind` and `apiVersion`.
 fn body_has_type_meta(call: &ApiCall) -> bool {
     let body: Value = serde_json::from_slice(call.request.body()).unwrap_or_default();
     body["kind"].is_string() && body["apiVersion"].is_string()
@@ -157,8 +156,8 @@ fn apply_scale(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Returns the 500 error that kube-apiserver up to 1.34 gives for a server-side apply to a custom resource's `scale`.
-/// Such an apply succeeds only if it shares an already owned replica count without changing it.
+/// Returns the 500 error with which kube-apiserver (up to 1.34) rejects a server-side apply to a custom resource's
+/// `scale`. It accepts the apply only if the replica count is unchanged and already has a field manager.
 fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
     let version = scale.api_version();
     let message = format!(

@@ -7,7 +7,6 @@ use crate::{
     selector::matches_expression,
 };
 
-/// A parsed label selector and field selector.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Selector {
     /// The label requirements, in `matchExpressions` form.
@@ -49,7 +48,6 @@ impl Selector {
         Ok(Self { labels, fields })
     }
 
-    /// Whether the selector has no requirements, and so matches every object.
     pub(crate) fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.fields.is_empty()
     }

@@ -20,7 +20,7 @@ use crate::api::{
     },
 };
 
-/// kube-apiserver sends a bookmark about once a minute, and one shortly before a watch times out.
+/// Interval between bookmark events. kube-apiserver also sends one shortly before a watch times out.
 const BOOKMARK_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
 const FINAL_BOOKMARK_LEAD_TIME: SignedDuration = SignedDuration::from_secs(2);
 
@@ -38,7 +38,8 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: WatchStart,
     pub(crate) cursor: u64,
-    /// The cursor when the watch started or sent its initial events. Later bookmarks are sent only past this revision.
+    /// The revision at which the watch started or sent its initial events. Periodic bookmarks are sent only once
+    /// `cursor` is past it.
     pub(crate) known: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
@@ -49,7 +50,7 @@ pub struct Watch {
 pub(crate) enum WatchStart {
     /// No initial events: the watch sends only the changes after its cursor.
     Changes,
-    /// An `ADDED` event for every existing object, then an `initial-events-end` bookmark.
+    /// The watch first sends an `ADDED` event for every existing object, then an `initial-events-end` bookmark.
     State,
     /// The watch has already started.
     Done,
@@ -73,7 +74,7 @@ impl Watch {
         }
     }
 
-    /// Returns the events since the previous call.
+    /// Returns the watch events since the previous call, and the time at which to poll again.
     pub fn step(&mut self, api: &ApiServer, now: Timestamp) -> WatchOutput {
         let mut lines = Vec::new();
         if !self.finished {

@@ -96,7 +96,7 @@ impl ApiServer {
         self.write_response(call, &target.r, 200, written)
     }
 
-    /// Checks that a patched object still decodes as its kind. The error differs from that for an invalid request body.
+    /// Checks that a patched object still decodes as its kind, and reports a failure as an invalid patch.
     fn check_patched_object(&self, r: &Resource, patched: &Value) -> ApiResult<()> {
         let Some(of) = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind) else {
             return Ok(());
@@ -261,7 +261,6 @@ pub(crate) fn patch_kind(call: &ApiCall, r: &Resource) -> ApiResult<PatchKind> {
     Ok(kind)
 }
 
-/// Checks that a server-side apply body has `apiVersion` and `kind`.
 pub(crate) fn check_has_type_meta(applied: &Value) -> ApiResult<()> {
     let is_set = |field: &str| applied[field].as_str().is_some_and(|text| !text.is_empty());
     if is_set("apiVersion") && is_set("kind") {
@@ -270,7 +269,6 @@ pub(crate) fn check_has_type_meta(applied: &Value) -> ApiResult<()> {
     Err(ApiError::bad_request("invalid object type: /, Kind="))
 }
 
-/// Checks that the `apiVersion` and `kind` of a server-side apply body match `r`.
 pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()> {
     let text = |field: &str| applied[field].as_str().unwrap_or_default();
     let (version, kind) = (text("apiVersion"), text("kind"));
@@ -282,8 +280,8 @@ pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()>
     Err(ApiError::bad_request(why))
 }
 
-/// Sets a missing namespace from the request path. Rejects an object whose name is missing, or whose name or namespace
-/// differs from the path.
+/// Checks that the object's name and namespace match the request path. A missing namespace is copied from the path; a
+/// missing name is an error.
 pub(crate) fn match_name_to_url(target: &Target, mut object: Value) -> ApiResult<Value> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
         let found = type_name(&object["metadata"]);
@@ -318,8 +316,8 @@ pub(crate) fn match_name_to_url(target: &Target, mut object: Value) -> ApiResult
     Ok(object)
 }
 
-/// Like `match_name_to_url`, but for a server-side apply to an existing object, so the name is optional. If the name or
-/// namespace differs from the path, returns that error inside `Ok`, so that the caller can report conflicts first.
+/// Checks a server-side apply body against the request path, copying a missing name or namespace from the path. A
+/// mismatch is returned inside `Ok`, so that the caller can report field conflicts first.
 pub(crate) fn match_apply_name_to_url(
     target: &Target,
     mut applied: Value,
@@ -364,7 +362,6 @@ fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) 
     }
 }
 
-/// Returns the response to a successful binding or eviction.
 pub(super) fn created_response() -> ApiResponse {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201,

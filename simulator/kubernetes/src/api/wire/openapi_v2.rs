@@ -10,8 +10,8 @@ use super::response::Reply;
 use crate::api::ApiServer;
 
 const PROTOBUF_MEDIA_TYPE: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
-/// The deprecated media type that clients still request. The `@` makes it invalid, so responses use
-/// `PROTOBUF_MEDIA_TYPE`.
+/// The deprecated protobuf media type that clients still request. Its `@` is not valid in a media type, so responses
+/// use `PROTOBUF_MEDIA_TYPE` instead.
 const DEPRECATED_PROTOBUF_MEDIA_TYPE: &str =
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 

@@ -73,7 +73,6 @@ pub fn json_of_protobuf(body: &[u8]) -> Option<Value> {
     to_json(body).ok()
 }
 
-/// The definition of one message field, from `messages.txt`.
 #[derive(Debug)]
 struct FieldDefinition {
     name: &'static str,
@@ -270,7 +269,6 @@ fn decode_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Returns the contents of a message's length-delimited fields.
 fn length_delimited_fields(message: &[u8]) -> Result<Vec<&[u8]>, ProtobufError> {
     let found = split_fields(message)?.into_iter().filter_map(|(_, raw)| match raw {
         WireValue::Bytes(bytes) => Some(bytes),

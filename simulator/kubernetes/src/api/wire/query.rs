@@ -53,7 +53,6 @@ impl Query {
         self.get(name).map(parse).transpose()
     }
 
-    /// Parses the `resourceVersion` parameter as a store revision.
     pub(crate) fn resource_version(&self) -> ApiResult<Option<u64>> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {

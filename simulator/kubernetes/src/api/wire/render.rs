@@ -12,7 +12,6 @@ use super::{
 };
 use crate::{api::Resource, object::Meta};
 
-/// The `metadata` of a list response: `resourceVersion`, `continue` and `remainingItemCount`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ListMeta {
     pub(crate) revision: u64,
@@ -33,7 +32,6 @@ impl ListMeta {
     }
 }
 
-/// Serializes the objects of one resource in one response format.
 #[derive(Clone)]
 pub(crate) struct Renderer {
     pub(crate) form: ResponseFormat,

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::api::{ApiError, ApiResult};
 
-/// A request: method, path with query, headers, and the whole body.
+/// An HTTP request whose body has been read completely.
 pub type Request = http::Request<Bytes>;
 
 /// A complete, non-streaming HTTP response.
@@ -60,7 +60,6 @@ pub(crate) fn encode_json(value: &Value) -> Bytes {
 /// The representation of objects that a client requests with `Accept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseFormat {
-    /// Complete objects.
     Whole,
     /// Metadata only, as `PartialObjectMetadata`.
     Metadata,

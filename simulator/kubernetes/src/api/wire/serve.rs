@@ -87,7 +87,8 @@ async fn accept_connections(server: &HttpServer, listener: &mut dyn Listener) {
 }
 
 impl HttpServer {
-    /// Fails if the body is cut off. Like kube-apiserver, the server then closes the connection without a response.
+    /// Reads and answers one HTTP request. Fails if the body is truncated; the server then closes the connection
+    /// without a response, as kube-apiserver does.
     async fn handle_request(
         &self,
         request: http::Request<Incoming>,
@@ -112,7 +113,6 @@ impl HttpServer {
         })
     }
 
-    /// Sleeps until the API server is ready to handle `request`.
     async fn wait_until_ready(&self, request: &Request) {
         let arrived = self.clock.now();
         loop {
@@ -130,7 +130,7 @@ impl HttpServer {
         }
     }
 
-    /// Runs the API server's own timed work, such as establishing CRDs, for as long as it is polled.
+    /// Runs the API server's CRD controllers whenever they have work due, for as long as this future is polled.
     async fn run_controllers(&self) {
         let mut due = self.api.lock().due();
         loop {

@@ -14,10 +14,8 @@ use crate::{
     object::Meta,
 };
 
-/// Produces the table columns and rows for one resource.
 #[derive(Clone)]
 pub(crate) enum TablePrinter {
-    /// Uses the columns of a built-in kind.
     BuiltIn(&'static Kind),
     /// Uses the name column followed by a CRD's `additionalPrinterColumns`.
     Custom(Arc<[PrinterColumn]>),

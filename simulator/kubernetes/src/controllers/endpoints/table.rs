@@ -1,4 +1,4 @@
-//! A delayed copy of the Services and EndpointSlices, as cluster DNS and kube-proxy each keep one.
+//! A table of Services and EndpointSlices that applies changes after a delay. Cluster DNS and kube-proxy each have one.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,7 +10,7 @@ use crate::{
     object::Key,
 };
 
-/// Holds an `S` for each Service and an `E` for each EndpointSlice. Changes take effect in the order they were queued.
+/// Parsed Services (`S`) and EndpointSlices (`E`), with a queue of delayed changes that take effect in order.
 #[derive(Debug)]
 pub(crate) struct ServiceTable<S, E> {
     pub(crate) services: BTreeMap<Key, S>,
@@ -18,7 +18,7 @@ pub(crate) struct ServiceTable<S, E> {
     pending: VecDeque<(Timestamp, Key, EntryUpdate<S, E>)>,
 }
 
-/// The new entry, or `None` to remove it.
+/// A queued change to one Service or EndpointSlice: its new value, or `None` if it is to be removed.
 #[derive(Debug)]
 enum EntryUpdate<S, E> {
     Service(Option<S>),

@@ -38,8 +38,8 @@ fn matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Returns (term, node) for each required anti-affinity term of `pod` that selects a placed pod, or of a placed pod
-/// that selects `pod`. `node` is the placed pod's node, so `pod` must stay out of that node's topology domain.
+/// Returns the required anti-affinity terms that keep `pod` apart from an already scheduled pod, whichever of the two
+/// declares them. Each term is paired with the scheduled pod's node, whose topology domain `pod` must avoid.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PlacedPod],
@@ -70,7 +70,6 @@ pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[Placed
     })
 }
 
-/// Scores `node` by the weights of the pod's preferred affinity and anti-affinity terms.
 pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PlacedPod]) -> i64 {
     let affinity = &pod["spec"]["affinity"];
     let preferred = |kind: &str| {
@@ -100,7 +99,7 @@ fn required_terms<'a>(pod: &'a Value, kind: &str) -> &'a [Value] {
     pod["spec"]["affinity"][kind].items("/requiredDuringSchedulingIgnoredDuringExecution")
 }
 
-/// Whether an affinity term of the pod `of` selects the pod `other`, by namespace and labels.
+/// Whether `term`, an affinity term declared by the pod `of`, matches the namespace and labels of the pod `other`.
 fn term_selects_pod(term: &Value, of: &Value, other: &Value) -> bool {
     let listed = term.items("/namespaces");
     let all = term["namespaceSelector"].as_object().is_some_and(serde_json::Map::is_empty);

@@ -71,7 +71,6 @@ impl<'a> ScheduledPods<'a> {
     }
 }
 
-/// A pod's PVCs, split into bound and unbound.
 pub(super) struct PodClaims {
     pub(super) unbound: Vec<Arc<Value>>,
     bound: Vec<Arc<Value>>,

@@ -103,7 +103,6 @@ fn unscheduled_pods(api: &ApiServer) -> Vec<Key> {
     all.iter().filter(waits).map(|pod| Key::from_object(pod)).collect()
 }
 
-/// The node chosen for a pod, and the pod's PVCs that still need a volume there.
 struct NodeChoice {
     node: String,
     unbound: Vec<Arc<Value>>,
@@ -165,7 +164,6 @@ fn placed_pods(cluster: &ControllerClient, nodes: &[Arc<Value>], except: &Value)
         .collect()
 }
 
-/// Returns the node for which the pod's volumes are being provisioned.
 fn provisioning_node(cluster: &ControllerClient, pod: &Value) -> Option<String> {
     pods::claim_names(pod).find_map(|name| {
         let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name)?;

@@ -7,10 +7,8 @@ use serde_json::Value;
 
 use crate::controllers::object::{Meta, Owner, controller_reference};
 
-/// A StatefulSet's `persistentVolumeClaimRetentionPolicy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RetentionPolicy {
-    /// Whether PVCs are deleted with the StatefulSet.
     pub(super) delete_with_set: bool,
     /// Whether a PVC is deleted when a scale-down removes its pod.
     pub(super) delete_when_scaled: bool,

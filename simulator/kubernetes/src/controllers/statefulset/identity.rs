@@ -26,7 +26,6 @@ pub(super) fn claim_name(set: &Value, template: &Value, ordinal: i64) -> String 
     format!("{}-{}-{ordinal}", template.name(), set.name())
 }
 
-/// Returns the name of the ControllerRevision that a pod was created from.
 pub(super) fn pod_revision(pod: &Value) -> &str {
     pod.label(REVISION_LABEL).unwrap_or_default()
 }
@@ -70,7 +69,6 @@ pub(super) fn repair_identity(set: &Value, pod: &mut Value, ordinal: i64) {
     }
 }
 
-/// Builds the PVCs for `ordinal` from the set's volume claim templates.
 pub(super) fn build_claims(set: &Value, ordinal: i64) -> Vec<Value> {
     set.items("/spec/volumeClaimTemplates")
         .iter()

@@ -77,7 +77,6 @@ fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<Key> {
         .collect()
 }
 
-/// Returns the set's pods, after adopting matching orphans and releasing pods that no longer match.
 fn adopt_and_release_pods(
     cluster: &mut ControllerClient,
     set: &Value,
@@ -105,7 +104,6 @@ fn adopt_and_release_pods(
     Ok(own)
 }
 
-/// The inputs of one reconcile of a StatefulSet.
 struct SyncContext<'a> {
     set: &'a Value,
     spec: StatefulSetSpec,
@@ -134,7 +132,7 @@ fn sync_stateful_set(
     Ok(min_ready_requeue(&state.spec, pods, cluster.now()))
 }
 
-/// Returns a requeue after `minReadySeconds` if that field is set and the available pods do not number `replicas`.
+/// Returns a requeue after `minReadySeconds` if that field is set and the number of available pods is not `replicas`.
 fn min_ready_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
     let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
     if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {

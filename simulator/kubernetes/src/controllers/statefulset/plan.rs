@@ -28,7 +28,8 @@ pub(super) struct StatefulSetSpec {
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// The rolling update partition. For new pods, `None` behaves differently from a partition of 0.
+    /// `updateStrategy.rollingUpdate.partition`, or `None` without `rollingUpdate`. `None` is kept distinct from 0
+    /// because the two can select different revisions for a new pod.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,
@@ -49,7 +50,6 @@ impl StatefulSetSpec {
         }
     }
 
-    /// The ordinals for which the controller creates pods.
     pub(super) fn ordinals(&self) -> Range<i64> {
         self.start..self.start + self.replicas.min(MAX_PODS_PER_SET)
     }
@@ -59,18 +59,17 @@ impl StatefulSetSpec {
     }
 }
 
-/// One action of the StatefulSet controller. Steps run in order; the first failure ends the pass.
+/// One action of the StatefulSet controller. Steps run in order, and the first failure skips the remaining ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Create the PVCs and the pod of this ordinal.
     Create(i64),
-    /// Delete the pod of this name.
     Delete(String),
     /// Create the missing PVCs of the pending pod with this ordinal.
     EnsureClaims(i64),
     /// Restore the labels, volumes and PVC owner references of the pod with this ordinal.
     Repair(i64),
-    /// Apply the retention policy to the PVCs of a pod that is being scaled away.
+    /// Apply the PVC retention policy to the pod with this ordinal, which a scale-down is removing.
     RetainClaims(i64),
     /// Delete the pod of this name for a rolling update.
     Replace(String),

@@ -18,7 +18,6 @@ use crate::{
 
 const HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
-/// A StatefulSet's current and update ControllerRevisions, with its revision history.
 pub(super) struct RevisionHistory {
     pub(super) current: Arc<Value>,
     pub(super) update: Arc<Value>,

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use super::{identity, plan::StatefulSetSpec};
 use crate::controllers::{object::Meta, pods};
 
-/// The revision names and collision count reported in a StatefulSet's status.
 pub(super) struct StatusRevisions<'a> {
     pub(super) current: &'a str,
     pub(super) update: &'a str,
@@ -63,7 +62,8 @@ pub(super) fn compute_status<'a>(
     status
 }
 
-/// Whether `new` has a later `observedGeneration` than `old`, or other counts or revisions. A missing count is zero.
+/// Whether the status must be written: `new` has a later `observedGeneration` than `old`, or different replica counts
+/// or revisions. A missing count is treated as zero.
 pub(super) fn needs_update(old: &Value, new: &Value) -> bool {
     let generation = |status: &Value| status["observedGeneration"].as_i64().unwrap_or(0);
     let same = |field: &str| {

@@ -34,14 +34,13 @@ pub struct VolumeBinder {
 }
 
 struct PendingProvision {
-    /// The time at which provisioning completes.
     ready: Timestamp,
-    /// The PVC's `resourceVersion` when it was read. If the PVC changes meanwhile, the binding write conflicts, and the
-    /// real controller retries only at its next resync.
+    /// The PVC's `resourceVersion` when provisioning started. If the PVC changes before it is bound, the write
+    /// conflicts, and Kubernetes retries only at the next resync.
     resource_version: String,
 }
 
-/// The real controller's `--pvclaimbinder-sync-period`.
+/// Interval between resyncs of all PVCs and volumes (`kube-controller-manager --pvclaimbinder-sync-period`).
 const RESYNC_PERIOD_SECONDS: i64 = 15;
 
 fn next_resync(now: Timestamp) -> Timestamp {

@@ -68,7 +68,7 @@ impl Comparer {
         }
     }
 
-    /// Compares `old` and `new` as maps, lists or leaves, as `how` says. Returns true if it compared them as leaves.
+    /// Compares `old` and `new` as maps, lists or leaf values, depending on `how`. Returns true for a leaf comparison.
     fn visit_by_kind(
         &mut self,
         how: TraversalKind,
@@ -129,7 +129,8 @@ impl Comparer {
         }
     }
 
-    /// Compares the `old` and `new` list items with the key `element`. Several items on one side count as one value.
+    /// Compares the `old` and `new` list items that have the key `element`. Items with a duplicate key are compared
+    /// together as a single value.
     fn visit_items_with_key(
         &mut self,
         element: &PathElement,

@@ -83,7 +83,7 @@ impl FieldSet {
         })
     }
 
-    /// Like [`Self::difference`], but also removes all descendants of the paths in `other`.
+    /// Returns the paths in this set that are neither in `other` nor below a path in `other`.
     pub(super) fn recursive_difference(&self, other: &Self) -> Self {
         self.combine(other, self.member && !other.member, |mine, theirs| match theirs {
             None => Some(mine.clone()),
@@ -105,8 +105,8 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Returns this set plus every struct field that has a descendant in the set. Removing the result from an object
-    /// then removes such a field entirely, instead of leaving it empty.
+    /// Returns this set plus each struct field that contains one of its paths. Removing the returned set from an object
+    /// then drops those struct fields too, instead of leaving them empty.
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

@@ -19,7 +19,6 @@ pub(super) fn encode(set: &FieldSet) -> Value {
     Value::Object(fields)
 }
 
-/// Decodes `FieldsV1` JSON, or returns `None` if it is malformed.
 pub(super) fn decode(fields: &Value) -> Option<FieldSet> {
     let mut set = FieldSet::default();
     for (key, below) in fields.as_object()? {

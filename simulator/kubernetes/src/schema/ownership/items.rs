@@ -6,7 +6,6 @@ use serde_json::Value;
 use super::path::{KeyValue, PathElement};
 use crate::schema::types::{ListMapKey, Shape, TypeNode};
 
-/// The way a value is traversed: as an atomic leaf, field by field, or item by item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TraversalKind {
     Leaf,
@@ -14,7 +13,8 @@ pub(super) enum TraversalKind {
     List,
 }
 
-/// Returns how to traverse `value`. The shape of `node` decides; `value` matters only for [`Shape::Open`].
+/// Returns whether to traverse `value` as a leaf, map or list. The schema `node` decides, unless it is [`Shape::Open`];
+/// then the JSON type of `value` does.
 pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
         Shape::Leaf | Shape::Scalar(_) => TraversalKind::Leaf,

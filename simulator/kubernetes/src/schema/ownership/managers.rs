@@ -48,7 +48,6 @@ impl ManagerId {
     }
 }
 
-/// The fields that one manager owns, with the API version and time of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ManagedFieldsEntry {
     pub(super) set: FieldSet,
@@ -57,7 +56,6 @@ pub(super) struct ManagedFieldsEntry {
     pub(super) time: Option<Timestamp>,
 }
 
-/// The decoded `managedFields` of an object.
 pub(super) type ManagedFields = BTreeMap<ManagerId, ManagedFieldsEntry>;
 
 /// Decodes an object's `managedFields`. Returns no managers if the field is missing or malformed.

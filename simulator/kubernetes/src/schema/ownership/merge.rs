@@ -68,7 +68,6 @@ fn find_unique_item<'a>(
     }
 }
 
-/// The source list and index of an item in the merged list.
 enum ItemSource {
     Live(usize),
     Applied(usize),

@@ -42,7 +42,7 @@ use super::types::TypeSchema;
 /// The field manager of a write, with the endpoint and time of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manager {
-    /// The `fieldManager` of the request, or what the server derives from the user agent.
+    /// The request's `fieldManager` parameter, or else the client name from its `User-Agent`.
     pub name: String,
     /// The subresource written to, `""` for the object itself.
     pub subresource: String,
@@ -192,7 +192,8 @@ fn empty_object(schema: &TypeSchema, like: &Value) -> Value {
     empty
 }
 
-/// Returns the fields that a write through the manager's endpoint can neither change nor own.
+/// Returns the fields that a write can neither change nor own: `spec` when writing the `status` subresource, and
+/// `status` when writing a main resource that has that subresource.
 fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     match manager.subresource.as_str() {
         "status" => FieldSet::from_paths([&["spec"][..]]),

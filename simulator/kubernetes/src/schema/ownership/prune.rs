@@ -12,8 +12,7 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Returns `merged` without the fields that manager `me` last applied (`previous`) and that no entry in `managers`
-/// still owns.
+/// Removes from `merged` each field that the manager `me` applied last time (`previous`) and that no manager owns now.
 pub(super) fn prune(
     merged: &Value,
     previous: &FieldSet,

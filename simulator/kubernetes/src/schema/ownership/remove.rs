@@ -11,7 +11,6 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Returns `value` without the fields in `gone`.
 pub(super) fn remove(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     match traversal_kind(node, Some(value)) {
         TraversalKind::Map => remove_fields(value, gone, node),

@@ -15,7 +15,6 @@ use crate::schema::{
     types::{Scalar, Shape, TypeNode},
 };
 
-/// Returns every mismatch between an applied configuration and the schema.
 pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMismatch> {
     let mut errors = Vec::new();
     check_value(applied, node, &Path::default(), &mut errors);
@@ -56,7 +55,6 @@ impl Scalar {
     }
 }
 
-/// Returns the name of the Go type that a JSON value decodes to.
 fn go_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::schema::types::TypeSchema;
 
-/// Takes the fields that `change` sets or removes away from every manager except `me`, and drops empty entries.
+/// Removes the fields that `change` touches from the entry of every manager except `me`, and drops empty entries.
 ///
 /// # Errors
 ///
@@ -46,7 +46,6 @@ pub(super) fn take_ownership(
     Ok(())
 }
 
-/// Records in `managers` that `manager` changed the object from `old` to `new`.
 pub(super) fn record_update(
     managers: &mut ManagedFields,
     old: &Value,
@@ -83,7 +82,7 @@ pub(super) fn record_update(
 /// The maximum number of `Update` entries. If there are more, the oldest are merged into one entry per API version.
 const MAX_UPDATE_MANAGERS: usize = 10;
 
-/// Merges the oldest updaters beyond the cap into an entry named `ancient-changes`.
+/// Merges the oldest `Update` entries in excess of `MAX_UPDATE_MANAGERS` into an entry named `ancient-changes`.
 pub(super) fn cap_update_managers(managers: &mut ManagedFields) {
     let mut updaters: Vec<_> = managers
         .iter()

@@ -18,7 +18,6 @@ fn any_value() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Generates a merge patch, in which nulls delete fields.
 fn any_merge_patch() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![Just(json!(2)), Just(Value::Null), Just(json!(["y"]))];
     leaf.prop_recursive(3, 16, 3, |inner| {

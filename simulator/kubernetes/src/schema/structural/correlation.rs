@@ -1,5 +1,4 @@
-//! Correlates the parts of an updated object with their old values. Only map fields and items of keyed lists can be
-//! correlated.
+//! Finds the previous value of each part of an updated object. Only map fields and items of keyed lists can be matched.
 
 use serde_json::Value;
 

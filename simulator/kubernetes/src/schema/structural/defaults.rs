@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::schema::Schema;
 
-/// Applies the schema's defaults to `value` recursively.
 pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
     match value {
         Value::Object(fields) => {
@@ -44,7 +43,7 @@ fn replace_null(value: &mut Value, schema: &Schema) {
     }
 }
 
-/// Drops fields that are null without being nullable and that no default replaces.
+/// Removes each null field whose schema is not nullable and has no default.
 pub(super) fn drop_nulls(value: &mut Value, schema: Option<&Schema>) {
     match value {
         Value::Object(fields) => {

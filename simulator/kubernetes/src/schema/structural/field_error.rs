@@ -113,7 +113,6 @@ impl fmt::Display for FieldError {
     }
 }
 
-/// The path of a field in an object or schema, as printed in errors.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FieldPath(String);
 

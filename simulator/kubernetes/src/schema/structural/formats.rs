@@ -5,10 +5,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// A string format and its validation function.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Format {
-    /// The value of the schema's `format` keyword.
     pub(super) name: &'static str,
     check: fn(&str) -> bool,
 }
@@ -27,7 +25,6 @@ const VALIDATED_FORMATS: &[Format] = &[
     Format { name: "hostname", check: is_host_name },
 ];
 
-/// Formats that a real API server validates but the simulator does not model.
 const UNMODELLED_FORMATS: &[&str] = &[
     "bsonobjectid",
     "uri",

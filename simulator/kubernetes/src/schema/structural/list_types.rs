@@ -48,7 +48,6 @@ fn validate_list(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<Fiel
     }
 }
 
-/// The key fields of an item, as an object.
 fn item_key(item: &Value, keys: &[String]) -> Value {
     let fields = keys.iter().filter_map(|key| Some((key.clone(), item.get(key)?.clone())));
     Value::Object(fields.collect::<Map<_, _>>())

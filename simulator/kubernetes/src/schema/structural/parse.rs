@@ -18,7 +18,7 @@ use self::{
 };
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
-/// The role of a subschema: the root, part of the structure, or only a value constraint (as in `allOf`).
+/// The position of a schema: at the root, describing a field or item, or only constraining values (as inside `allOf`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SchemaLevel {
     Root,

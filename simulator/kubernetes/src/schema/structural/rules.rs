@@ -23,12 +23,10 @@ use super::{
     schema::Schema,
 };
 
-/// Whether a schema or any of its subschemas has CEL rules.
 pub(super) fn has_rules(schema: &Schema) -> bool {
     !schema.rules.is_empty() || schema.subschemas().any(has_rules)
 }
 
-/// Evaluates all CEL rules on an object and returns the violations.
 pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let context =
@@ -37,7 +35,6 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
     errors
 }
 
-/// The schemas and path of the value being visited.
 struct VisitContext<'a> {
     /// The schema that supplies the CEL rules.
     rules: &'a Schema,

@@ -52,7 +52,6 @@ pub(super) struct Schema {
     pub(super) rules: Vec<Rule>,
 }
 
-/// The `additionalProperties` setting of an object schema.
 #[derive(Debug, Default)]
 pub(super) enum AdditionalProperties {
     #[default]
@@ -104,7 +103,6 @@ pub(super) struct ValueConstraints {
     pub(super) min_properties: Option<u64>,
 }
 
-/// A `minimum` or `maximum` constraint on a number.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bound {
     pub(super) value: f64,
@@ -117,7 +115,7 @@ impl Schema {
         self.properties.get(name).or(self.entries.schema())
     }
 
-    /// Like [`Self::field`], with the field's path below `parent`: `.name` for a property, `[name]` for a map entry.
+    /// Returns the schema and path of the field `name`: `parent.name` for a property, `parent[name]` for a map entry.
     pub(super) fn field_with_path(
         &self,
         name: &str,

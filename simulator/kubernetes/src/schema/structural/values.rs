@@ -18,11 +18,11 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
     validate_value(object, old, root, &FieldPath::root()).errors
 }
 
-/// The result of validating one value.
 #[derive(Debug, Default)]
 pub(super) struct CheckResults {
     errors: Vec<FieldError>,
-    /// The number of checks that passed. If all `anyOf` or `oneOf` branches fail, the one that passed most is reported.
+    /// The number of checks that passed. If all branches of an `anyOf` or `oneOf` fail, the errors of the branch with
+    /// the highest count are reported.
     passed: usize,
 }
 
@@ -192,7 +192,7 @@ fn check_combinators(
     }
 }
 
-/// Returns the outcome that passed the most checks. A tie goes to the first.
+/// Returns the result of the branch that passed the most checks. A tie goes to the first.
 fn closest_matching_branch(outcomes: Vec<CheckResults>) -> CheckResults {
     let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
     best.unwrap_or_default()

@@ -11,7 +11,6 @@ use simulator_net::determinism::run_with_fixed_entropy;
 
 const REF_PREFIX: &str = "#/components/schemas/";
 
-/// The recorded OpenAPI schemas of the built-in kinds and of the types that they use.
 #[derive(Deserialize)]
 pub(crate) struct BuiltinSchemas {
     /// The schemas of the fields common to all objects.
@@ -52,7 +51,6 @@ fn parse_schemas() -> BuiltinSchemas {
     record
 }
 
-/// Returns the name of the schema that `schema` refers to with `$ref`.
 pub(crate) fn ref_name(schema: &Value) -> Option<&str> {
     let reference = schema.get("$ref").or_else(|| schema.get("allOf")?.get(0)?.get("$ref"))?;
     reference.as_str()?.strip_prefix(REF_PREFIX)

@@ -22,15 +22,15 @@ pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
-    /// The JSON of this kind's Go zero value. Ownership for a create is computed from the difference to this value, so
-    /// a parent field that is already present here is not itself listed in `managedFields`.
+    /// An empty object of this kind, as Go serializes it. On a create, the manager owns only what differs from this
+    /// object, so the parent fields that it already contains are not listed in `managedFields`.
     pub(super) zero: Value,
     /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,
 }
 
 impl TypeSchema {
-    /// Returns the schema of a built-in kind, or a deduced schema if the kind is unknown.
+    /// Returns the schema of a built-in kind, or the fallback schema [`Self::deduced`] if the kind is unknown.
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
         static SHARED: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
@@ -51,7 +51,7 @@ impl TypeSchema {
         open_api::custom_resource_type(open_api_v3_schema)
     }
 
-    /// Returns the fallback schema for an unknown kind: maps are granular and lists are atomic.
+    /// Returns the fallback schema for an unknown kind: maps are merged field by field, and lists are replaced whole.
     #[must_use]
     pub fn deduced() -> Self {
         Self { root: TypeNode::open(), zero: serde_json::json!({}), status_subresource: false }
@@ -77,7 +77,6 @@ pub(super) struct TypeNode {
 pub(super) enum Shape {
     /// A scalar of unknown type, or an atomic map or list, which is owned and replaced as a whole.
     Leaf,
-    /// A scalar of known type.
     Scalar(Scalar),
     /// A map or struct whose fields are owned individually.
     Map { fields: BTreeMap<String, Arc<TypeNode>>, rest: AdditionalFields },
@@ -85,7 +84,7 @@ pub(super) enum Shape {
     Keyed { keys: Vec<ListMapKey>, item: Arc<TypeNode> },
     /// An unordered list of scalars (`x-kubernetes-list-type: set`).
     Set,
-    /// Deduced from the value: maps are granular, and anything else is a leaf.
+    /// No schema applies: a map value is merged field by field, and any other value is replaced whole.
     Open,
 }
 
@@ -107,7 +106,6 @@ pub(super) enum AdditionalFields {
     Closed,
 }
 
-/// A key field of a [`Shape::Keyed`] list.
 #[derive(Clone, Debug)]
 pub(super) struct ListMapKey {
     pub(super) name: String,
@@ -115,7 +113,6 @@ pub(super) struct ListMapKey {
     pub(super) default: Option<Value>,
 }
 
-/// The strategic merge patch rules for one field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatchStrategy {
     /// For lists: the key by which items are merged. `Some("")` merges a list of scalars.
@@ -138,7 +135,6 @@ impl TypeNode {
         OPEN_NODE.clone()
     }
 
-    /// Returns the type of the field `name`, or `None` if this type has no such field.
     pub(super) fn field(&self, name: &str) -> Option<&Arc<TypeNode>> {
         match &self.shape {
             Shape::Map { fields, rest } => fields.get(name).or(match rest {

@@ -22,7 +22,6 @@ const ALWAYS_SERIALIZED_TIMES: [&str; 5] = [
     "deprecatedLastTimestamp",
 ];
 
-/// Builds the type of a custom resource from the `openAPIV3Schema` of one CRD version.
 pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
     let open = preserves_unknown_fields(schema);
     let mut fields = property_nodes(schema, open);

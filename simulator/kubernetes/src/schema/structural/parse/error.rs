@@ -32,7 +32,6 @@ impl From<FieldError> for SchemaError {
     }
 }
 
-/// A location in a CRD schema, used to build errors.
 #[derive(Clone)]
 pub(crate) struct SchemaPath(FieldPath);
 

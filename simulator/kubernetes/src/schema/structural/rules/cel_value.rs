@@ -130,7 +130,6 @@ fn from_string(text: &str, schema: Option<&Schema>) -> CelValue {
     converted.unwrap_or(CelValue::String(text))
 }
 
-/// Escapes a field name to the identifier that CEL rules use for it.
 pub(super) fn escape_field_name(name: &str) -> String {
     if RESERVED_WORDS.contains(&name) {
         return format!("__{name}__");

@@ -21,7 +21,6 @@ const TYPE_NAMES: [&str; 10] =
 const TIMESTAMP_TYPE: &str = "google.protobuf.Timestamp";
 const DURATION_TYPE: &str = "google.protobuf.Duration";
 
-/// Registers the conversion functions and type names in a CEL context.
 pub(super) fn register(context: &mut Context<'_>) {
     for name in TYPE_NAMES {
         context.add_variable_from_value(name, type_value(name));

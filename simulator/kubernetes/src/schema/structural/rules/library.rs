@@ -8,7 +8,7 @@ use simulator_net::determinism::run_with_fixed_entropy;
 
 use super::conversions;
 
-/// A CEL context with all functions. It is shared because building it costs more than most rules.
+/// A CEL context with all supported functions. It is shared because building it is slower than evaluating most rules.
 pub(super) static BASE_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
     run_with_fixed_entropy(|| {
         let mut context = Context::default().with_all();
@@ -21,7 +21,7 @@ pub(super) static BASE_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
 pub(super) enum MissingFunction {
     /// A real API server has the function, but the simulator does not model it.
     NotModelled,
-    /// A real API server does not have the function either.
+    /// Neither the simulator nor a real API server has the function.
     Unknown,
 }
 
@@ -37,7 +37,6 @@ pub(super) fn check_function(function: &str) -> Result<(), MissingFunction> {
     }
 }
 
-/// CEL functions that a real API server has but the simulator does not model.
 #[rustfmt::skip]
 const UNMODELLED_FUNCTIONS: &[&str] = &[
     "optMap", "optFlatMap", "bind", "cel.bind", "existsOne", "transformList", "transformMap",
@@ -46,7 +45,6 @@ const UNMODELLED_FUNCTIONS: &[&str] = &[
     "fieldSelector", "labelSelector", "optional.unwrap", "unwrapOpt", "@mapInsert",
 ];
 
-/// The functions of CEL and of Kubernetes' libraries that rules may call.
 #[rustfmt::skip]
 const SUPPORTED_FUNCTIONS: &[&str] = &[
     "add", "asApproximateFloat", "asInteger", "bool", "bytes", "charAt", "cidr", "compareTo", "contains",

@@ -32,7 +32,6 @@ pub(crate) struct Rule {
     source: Value,
 }
 
-/// The value that CEL rules are evaluated on, with its old version, schema and path.
 pub(super) struct RuleInput<'a> {
     pub(super) value: &'a Value,
     pub(super) old: Option<&'a Value>,
@@ -86,7 +85,6 @@ impl Rule {
         })
     }
 
-    /// Checks that the rule refers only to fields that the schema declares.
     pub(crate) fn check_fields(
         &self,
         schema: &Schema,
@@ -102,7 +100,6 @@ impl Rule {
         })
     }
 
-    /// Evaluates the rule on `subject` and returns the error if it is violated.
     pub(super) fn evaluate(&self, subject: &RuleInput<'_>) -> Option<FieldError> {
         if self.uses_old_self && subject.old.is_none() && !self.optional_old_self {
             return None;
