@@ -23,8 +23,8 @@ const SPEC_FIELDS: [(ClusterChange, &str); 5] = [
 ];
 
 impl User {
-    /// Dry-runs the adapter's manifests with strict validation. Otherwise the API server would drop a misspelt field
-    /// silently, and the change would pass without effect.
+    /// Validates the adapter's manifests and patches with a strict dry run. Without this check, the API server would
+    /// silently drop a misspelt field, and the scenario would pass without testing the change.
     pub(super) async fn check_adapter_fields(
         &self,
         cluster: &Cluster,
@@ -58,7 +58,6 @@ impl User {
     }
 }
 
-/// Translates an EtcdCluster manifest into the adapter's equivalent.
 pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
     let (name, spec) = (&ours["metadata"]["name"], &ours["spec"]);
     let mut manifest = adapter.create.render(&[

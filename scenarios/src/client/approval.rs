@@ -18,13 +18,11 @@ use super::{
 pub(super) type ApprovalAnnotation = (String, String);
 
 impl User {
-    /// Sets the approval annotation that the status requests.
     pub(crate) async fn approve(&self, cluster: &str) -> WorldResult {
         let (key, value) = self.requested_approval(cluster).await?;
         self.annotate(cluster, &key, Some(value)).await
     }
 
-    /// Saves the approval that the status requests, for later use.
     pub(crate) async fn save_approval(&self, cluster: &str) -> WorldResult {
         *self.saved_approval.lock() = Some(self.requested_approval(cluster).await?);
         Ok(())

@@ -15,8 +15,8 @@ use super::{
     manual_edits::ETCD_BACKUPS,
 };
 
-/// Annotation on the backup taken before an in-place restore. It holds the old cluster ID and the backup being
-/// restored.
+/// The annotation on the safety backup that precedes an in-place restore. Its value is the old cluster ID and the
+/// backup to restore.
 const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 impl User {

@@ -19,7 +19,6 @@ use super::{
     manual_edits::{ETCD_BACKUPS, ETCD_CLUSTERS, PVCS, merge_patch},
 };
 
-/// The key that is written before each backup is requested.
 const BACKUP_MARKER_KEY: &str = "scenarios/backed-up";
 
 /// How long an etcd request is retried, since the cluster may briefly have no leader.
@@ -33,7 +32,6 @@ pub(super) struct RequestedBackup {
     content: String,
 }
 
-/// A cluster for which an in-place restore was requested.
 #[derive(Clone, Debug)]
 pub(super) struct RequestedRestore {
     name: String,
@@ -138,7 +136,7 @@ impl User {
         Some(json!({"restore": {"backupRef": {"name": backup.name}}}))
     }
 
-    /// Returns the `spec.bootstrap` that restores the last write in the backup store.
+    /// Returns the `spec.bootstrap` for a point-in-time recovery up to the last archived write.
     pub(crate) fn log_bootstrap_spec(&self, cluster: &str) -> Value {
         let of = format!("{}/{cluster}", self.namespace);
         json!({"restore": {"cluster": of, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}}})
@@ -157,7 +155,7 @@ impl User {
         Ok((status["phase"] != "Completed").then_some(why))
     }
 
-    /// Returns a message if the marker key in etcd differs from its value when the latest backup was requested.
+    /// Returns an error message unless the marker key has the value that was written just before the latest backup.
     pub(crate) async fn check_backup_readable(&self) -> UserResult<Option<String>> {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {

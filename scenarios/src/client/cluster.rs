@@ -1,12 +1,13 @@
-//! The cluster that a scenario's heading declares.
+//! The EtcdCluster that a scenario file declares before its first step.
 
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 
-/// The default etcd backend quota in scenarios. It equals the volume size; a larger quota makes the cluster `Degraded`.
+/// The default etcd backend quota in scenarios. It equals the volume size, because the operator reports `Degraded` if
+/// the quota is larger.
 const DEFAULT_QUOTA_BYTES: i64 = 1 << 30;
 
-/// etcd's default quota, which external clusters have.
+/// etcd's own default backend quota. Clusters that the operator does not manage use it.
 const ETCD_DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
 /// The initial settings of a scenario's EtcdCluster.
@@ -19,8 +20,8 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the database quota is derived from the volume size. If not, it is 1 GiB, or 2 GiB if the scenario writes
-    /// much data or joins an external cluster.
+    /// Whether the backend quota is derived from the volume size. Otherwise the quota is 1 GiB, or 2 GiB if the
+    /// scenario writes more than 512 MiB or joins an external cluster.
     pub quota_follows: bool,
 }
 
@@ -51,8 +52,8 @@ impl Cluster {
         spec
     }
 
-    /// Returns a second cluster with `size` members. Its name starts with this cluster's, as is common within a
-    /// namespace.
+    /// Returns a second cluster with `size` members. This cluster's name is a prefix of the new name, as often happens
+    /// in a shared namespace.
     #[must_use]
     pub fn second_cluster(&self, size: u32) -> Self {
         Self {
@@ -70,7 +71,7 @@ pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }
 
-/// Raises the quota of a joining cluster, because the external cluster uses etcd's default.
+/// If `spec` joins an external cluster, raises its backend quota to etcd's default, which that cluster uses.
 pub(super) fn raise_quota_for_join(spec: &mut Value) {
     if spec.pointer("/bootstrap/join").is_some() {
         raise_backend_quota(spec);

@@ -1,5 +1,4 @@
-//! Deletes the keys of earlier client histories and compacts etcd, as applications do. Keys in current use are not
-//! touched.
+//! Deletes the keys that clients have finished using and compacts etcd, as applications do.
 
 use std::time::Duration;
 

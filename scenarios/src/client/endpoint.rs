@@ -17,7 +17,7 @@ pub(super) const CLIENT_PORT: u16 = 2379;
 /// The client endpoint that the EtcdCluster's status last reported.
 pub(super) struct Endpoint {
     dialer: MemberDialer,
-    /// TLS credentials of an application that has its own certificate.
+    /// Connects to members as an application that has its own client certificate.
     app_dialer: MemberDialer,
     reported: Mutex<Option<ClientEndpoint>>,
     /// The endpoint of the external members, which clients use as a fallback.

@@ -19,7 +19,7 @@ const ETCD_USERS: ResourceType = ("etcd.etcd.io", "v1alpha1", "EtcdUser", "etcdu
 /// The name of the EtcdUser, which is also its key prefix.
 const ETCD_USER_NAME: &str = "tenant";
 
-/// A key inside the EtcdUser's prefix, and one outside it.
+/// A key inside the EtcdUser's prefix, which that user may write.
 const PERMITTED_KEY: &str = "tenant/own";
 const FORBIDDEN_KEY: &str = "scenarios/not-the-tenants";
 
@@ -58,8 +58,8 @@ impl User {
         self.delete(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
     }
 
-    /// Checks that etcd accepts the EtcdUser's write inside its prefix if `admitted` is true and denies it otherwise,
-    /// and that etcd always denies a write outside the prefix. Returns a message if the check fails.
+    /// Checks the EtcdUser's permissions, and returns a message if they are wrong. A write inside its key prefix must
+    /// succeed exactly if `admitted` is true. A write outside the prefix must always be denied.
     pub(crate) async fn check_etcd_user_access(
         &self,
         admitted: bool,

@@ -57,8 +57,8 @@ impl User {
         self.approve(cluster).await
     }
 
-    /// Prepares the external members before the user sets `annotation`, as the status advises. Orphans their pods
-    /// before a member removal, so that they do not restart, and deletes them before a quorum recovery or a restore.
+    /// Does what the status tells the user to do before setting `annotation`. Before a member removal, orphans the
+    /// external pods so that they are not recreated. Before a quorum recovery or a restore, deletes them.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
@@ -94,8 +94,8 @@ impl User {
         self.await_external_voters(&cluster.name, size).await
     }
 
-    /// Waits until `status.members` lists `count` external members as voters, as the manual asks. Until then, an
-    /// operator that cannot reach etcd does not know that stopping its own pods would cost those members their quorum.
+    /// Waits until `status.members` lists `count` external members as voters, as the documentation instructs. Otherwise
+    /// an operator that cannot reach etcd might stop its own pods, unaware that the external members would lose quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
         while started.elapsed() < VOTER_WAIT_TIMEOUT {

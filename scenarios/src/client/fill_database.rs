@@ -14,12 +14,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{User, UserResult};
 
-/// The value size of each put. etcd's request limit is 1.5 MiB.
+/// The value size of each put: 1 MiB, which is below etcd's request limit of 1.5 MiB.
 const FILLER_VALUE_BYTES: usize = 1 << 20;
 const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
 /// etcd's error text when the quota is exceeded.
 const NO_SPACE_ERROR: &str = "database space exceeded";
-/// How long to wait for restarting members, and how often to poll them.
+/// How long to wait for restarting members to accept writes.
 const MEMBER_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -1,4 +1,4 @@
-//! Reads a cluster's Kubernetes objects and the contents of the backup store for the oracles.
+//! Reads a cluster's Kubernetes objects and the backup store, for the checks (oracles) of unscripted scenarios.
 
 use bytes::Bytes;
 use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_files};

@@ -46,7 +46,7 @@ pub(super) struct ListedObject {
 }
 
 impl ListedObject {
-    /// Whether the object's name, or its PVC's, contains `cluster`.
+    /// Whether the object's name contains `cluster`. For a bound PersistentVolume, checks its PVC's name instead.
     pub(super) fn belongs_to(&self, cluster: &str) -> bool {
         self.claim.as_ref().unwrap_or(&self.name).contains(cluster)
     }

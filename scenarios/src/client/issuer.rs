@@ -50,7 +50,6 @@ impl User {
         patched.context("set the issuer in the EtcdCluster")
     }
 
-    /// Writes the issuer's Secret with a newly generated CA.
     async fn write_issuer_ca(&self) -> WorldResult {
         let doing = "create the issuer's CA";
         let signers = ClusterCas::new(ISSUER_NAME, self.now()).context(doing)?;

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::inputs::{Yaml, placeholder::PlaceholderValues};
 
-/// Placeholder values from earlier observations. They stay available after the cluster or its members are gone.
+/// The last observed values of manifest placeholders, kept so that they can be used after the cluster is deleted.
 #[derive(Debug, Default)]
 pub(super) struct LastPlaceholderValues {
     uid: Option<String>,
@@ -124,7 +124,6 @@ impl User {
         merge_patch(&self.api(PODS), &name, &patch).await.context(&format!("annotate pod {name}"))
     }
 
-    /// Returns the EtcdCluster as JSON, if it exists.
     pub(crate) async fn cluster_object(&self, name: &str) -> UserResult<Option<Arc<Value>>> {
         if let Some(stored) = self.read_simulated_objects(name) {
             return Ok(stored.cluster);
@@ -145,7 +144,6 @@ impl User {
         Ok(backups)
     }
 
-    /// Replaces the placeholders in `text` with their current values.
     pub(crate) async fn expand_placeholders(
         &self,
         cluster: &str,

@@ -37,7 +37,6 @@ pub(crate) const DISRUPTION_BUDGETS: ResourceType =
     ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
 
 impl User {
-    /// Returns the API for objects of one kind in the user's namespace.
     pub(super) fn api(&self, (group, version, kind, plural): ResourceType) -> Api<DynamicObject> {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
@@ -68,7 +67,6 @@ impl User {
         Ok(())
     }
 
-    /// Deletes the cluster's CA Secret, `<cluster>-ca`.
     pub(crate) async fn delete_ca_secret(&self, cluster: &str) -> WorldResult {
         self.delete(SECRETS, &format!("{cluster}-ca"), "delete the CA Secret").await
     }

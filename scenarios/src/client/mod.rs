@@ -54,7 +54,7 @@ pub use runner_support::Leftovers;
 use self::{endpoint::Endpoint, members::MemberClients};
 use crate::oracles::advice::SimulatedUser;
 
-/// Names of the user's objects, other than clusters, that have PVCs.
+/// The names of the user's objects that have PVCs but are not EtcdClusters.
 pub(crate) const OBJECTS_WITH_PVCS: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 
@@ -64,7 +64,7 @@ pub struct User {
     namespace: String,
     /// The etcd image, if it is not the default.
     image: Option<String>,
-    /// Identities of the objects that existed before the first action.
+    /// The `KIND/NAME/UID` of each object that existed before the scenario's first action.
     before: BTreeSet<String>,
     members: MemberClients,
     cache: Mutex<ClusterCache>,
@@ -76,7 +76,6 @@ pub struct User {
     user_objects: Mutex<Vec<user_objects::CreatedObject>>,
     last_backup: Mutex<Option<backups::RequestedBackup>>,
     requested_restore: Mutex<Option<backups::RequestedRestore>>,
-    /// The cluster's contents at the recorded restore target.
     restore_target: Mutex<Option<restore_target::RecordedTarget>>,
     etcd_user_secret: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
@@ -142,10 +141,8 @@ impl<T, E: std::error::Error> Context<T> for Result<T, E> {
     }
 }
 
-/// An observation of a cluster, and the client endpoint in its status.
 type ObservationWithEndpoint = (Observation, Option<ClientEndpoint>);
 
-/// An EtcdCluster and its pods, as read from Kubernetes.
 type ClusterAndPods = (Option<status::ClusterWithEndpoint>, Vec<PodWithAddress>);
 
 impl User {

@@ -1,5 +1,5 @@
-//! Identifies user-owned objects in the cluster's namespace. Such an object either can have a name that conflicts with
-//! one of the operator's objects, or restricts which pods and PVCs can be created.
+//! Kubernetes objects that the user creates to interfere with the operator. They either take a name that the operator
+//! needs, or restrict which pods and PVCs can be created.
 
 use std::{fmt, str::FromStr};
 

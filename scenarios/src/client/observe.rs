@@ -48,7 +48,6 @@ impl User {
 }
 
 impl StoredObjects {
-    /// Whether `self` and `other` hold exactly the same versions of all objects.
     fn has_same_versions(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
             let pairs = || ours.iter().zip(theirs);
@@ -115,7 +114,7 @@ impl<T: DeserializeOwned> ParseCache<T> {
     }
 }
 
-/// The maximum number of entries by which a healthy member may lag.
+/// The number of Raft entries by which a member may lag and still count as serving linearizable reads.
 const MAX_APPLY_LAG_ENTRIES: u64 = 4;
 
 /// Returns the status that each pod's member would report if queried, computed from the in-process `snapshots`.
@@ -146,7 +145,7 @@ pub(super) fn member_statuses(
     statuses.collect()
 }
 
-/// Whether a majority of the leader's voters follow it. A leader that was paused may not know that it was replaced.
+/// Whether a majority of voters report `leader` as their leader. A paused leader may not know that it was replaced.
 fn has_quorum(leader: &StatusSnapshot, reachable: &[Option<StatusSnapshot>]) -> bool {
     let follows = |id: u64| {
         let mut all = reachable.iter().flatten();

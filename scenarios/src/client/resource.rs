@@ -15,7 +15,6 @@ use super::{Cluster, Context, User, UserResult, adapter_mapping, manual_edits::m
 const OFFICIAL_IMAGE: &str = "gcr.io/etcd-development/etcd";
 
 impl User {
-    /// Creates the cluster, with `bootstrap` as its `spec.bootstrap` if given.
     pub(crate) async fn create_cluster(
         &self,
         cluster: &Cluster,
@@ -43,7 +42,6 @@ impl User {
         created.map(drop).context("create the EtcdCluster")
     }
 
-    /// Returns the etcd image name, without a tag.
     pub(crate) fn etcd_image(&self) -> &str {
         self.image.as_deref().unwrap_or(OFFICIAL_IMAGE)
     }
@@ -88,7 +86,7 @@ impl User {
         cluster_api(self.world.kube(), &self.namespace, self.world.adapter())
     }
 
-    /// Builds the EtcdCluster manifest. Like a typical user's, it sets more than the required fields.
+    /// Builds the EtcdCluster manifest. It also sets optional fields, as a typical user would.
     pub(super) fn cluster_manifest(&self, cluster: &Cluster) -> UserResult<DynamicObject> {
         let mut resource = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",

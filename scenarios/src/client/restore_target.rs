@@ -11,20 +11,20 @@ use serde_json::json;
 
 use super::{BACKUP_PVC_NAME, Cluster, Context, User, UserResult, manual_edits::ETCD_CLUSTERS};
 
-/// A key with a long lease, and two keys that are written in one transaction.
+/// A key that is written with a long lease, to check that a restore preserves leases.
 const LEASED_KEY: &str = "scenarios/leased";
 const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
 const LEASE_TTL_SECS: i64 = 36_000;
 
-/// How long to wait after recording the restore target before trusting the status. The log archiver reports `following`
-/// even while it lags slightly, and the operator polls it only periodically.
+/// How long to wait after recording the restore target before assuming that it is archived. The status says
+/// `following: true` even while the log archiver lags slightly, and the operator refreshes it only periodically.
 const STATUS_UPDATE_DELAY: Duration = Duration::from_secs(45);
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedTarget {
     revision: i64,
-    /// The time of recording, as elapsed world time (`at`) and as a timestamp (`then`).
+    /// When the target was recorded, as time since the run started.
     at: Duration,
     then: Timestamp,
     keys: BTreeMap<Vec<u8>, KeyState>,
@@ -34,7 +34,6 @@ pub(super) struct RecordedTarget {
     is_awaited: bool,
 }
 
-/// The value and metadata that etcd stores for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct KeyState {
     value: Vec<u8>,
@@ -66,7 +65,7 @@ impl From<&KeyValue> for KeyState {
 }
 
 impl User {
-    /// Enables continuous backup, with `within` as its interval.
+    /// Enables continuous backup, and sets `spec.backup.continuous.interval` to `within`.
     pub(crate) async fn enable_continuous_backup(
         &self,
         cluster: &Cluster,

@@ -47,7 +47,6 @@ impl User {
         self.faults.start_fault(&cluster.name, fault, victim).await
     }
 
-    /// Ends a lasting fault that [`User::inject_fault`] started.
     pub(crate) async fn heal_fault(
         &self,
         fault: &Fault,
@@ -122,7 +121,6 @@ impl User {
         Watcher::start(connector, self.world.clock(), |task| self.world.spawn(task))
     }
 
-    /// Starts client traffic against the cluster's endpoint.
     pub(crate) fn start_traffic(&self, rates: TrafficRates) -> Traffic {
         let connector: Arc<dyn Connector> = self.endpoint.clone();
         Traffic::start(rates, &connector, self.world.clock(), |task| self.world.spawn(task))
@@ -143,8 +141,8 @@ impl User {
         }
     }
 
-    /// Lets a simulated world skip work that only matters under faults, while `fault_free` is true. The caller must
-    /// reset it to false some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
+    /// Tells a simulated world whether it may skip work that matters only under faults, to run faster. Set this to
+    /// false some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
     pub(crate) fn set_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(fault_free);
@@ -158,7 +156,7 @@ impl User {
         kubernetes.map(|it| it.with_api(|api| api.churn_counts().clone())).unwrap_or_default()
     }
 
-    /// Returns how often each coverage situation occurred in the operator's intercepted calls.
+    /// Returns how often each event that fuzzing must cover, such as a stale read, occurred in the operator's calls.
     pub(crate) fn situation_counts(&self) -> BTreeMap<String, u64> {
         self.world.wire().map(|it| it.situation_counts()).unwrap_or_default()
     }

@@ -18,7 +18,7 @@ use super::{
     resource::force_apply,
 };
 
-/// The name of a user-owned Service, and the pod label that it selects.
+/// The name of the Service that the user creates with its own label selector.
 pub(super) const USER_SERVICE_NAME: &str = "way-in-of-ours";
 const SELECTOR_LABEL: &str = "scenarios/way-in";
 

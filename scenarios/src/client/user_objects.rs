@@ -49,7 +49,6 @@ impl User {
         Ok(())
     }
 
-    /// Deletes a user-owned object and stops tracking it.
     pub(crate) async fn delete_user_object(&self, own: Option<UserObject>) -> WorldResult {
         let Some(own) = own else { return Ok(()) };
         self.user_objects.lock().retain(|created| created.own != own);
@@ -97,7 +96,6 @@ fn manifest(own: &UserObject) -> Value {
     object
 }
 
-/// Returns the object without its status and server-managed metadata.
 fn user_writable_fields(object: &Value) -> Value {
     let mut object = object.clone();
     if let Some(fields) = object.as_object_mut() {

@@ -10,7 +10,7 @@ pub static BUILD_VERSION: LazyLock<String> = LazyLock::new(|| {
     format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())
 });
 
-/// One of several equal parts of the work, written `I/N` on the command line.
+/// One of several equal parts of a campaign or test suite, written `I/N` on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
     /// The zero-based index of this shard.

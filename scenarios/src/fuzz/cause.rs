@@ -14,10 +14,10 @@ use crate::{
     },
 };
 
-/// A planner that has spent this long on one action or waiting reason without settling is stuck.
+/// The planner counts as stuck once it has spent this long on one action or waiting reason.
 const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Invariants that unrelated bugs can violate. Their failures are also grouped by the violation's evidence text.
+/// Invariants that several unrelated bugs can violate. To tell those bugs apart, the cause includes the evidence text.
 const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
     &[NO_ERROR_LOGGED_RULE, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
 
@@ -30,9 +30,9 @@ pub struct Cause {
     pub verdict: String,
     /// The violated invariant, the state that the planner is stuck in, or the symptom.
     pub what: String,
-    /// The planner rule that made the offending call or is stuck.
+    /// The planner rule that violated the invariant, or in which the planner is stuck.
     pub rule: Option<String>,
-    /// The planner action that made the offending call, or the kind of request if the call came from no action.
+    /// The planner action that sent the request that violated the invariant, or the request type if no action sent it.
     pub call: Option<String>,
 }
 
@@ -88,9 +88,9 @@ fn normalize_message(message: &str) -> String {
 pub(super) struct FailureContext {
     cluster: String,
     calls: Vec<DestructiveCall>,
-    /// The action or waiting reason of the cluster's last plan, with its rule; `None` if the planner has settled.
+    /// The action or waiting reason of the last plan, with its rule; `None` if the planner has nothing to do.
     step: Option<PlannerActivity>,
-    /// The time spent on each step. It is reset when the planner settles, the user acts, or a fault begins or ends.
+    /// The time spent on each activity since the planner was last idle, the user acted, or a fault began or ended.
     spent: BTreeMap<PlannerActivity, Duration>,
     now: Duration,
 }
@@ -102,7 +102,7 @@ type PlannerActivity = (String, Option<String>);
 #[derive(Debug)]
 struct DestructiveCall {
     seen_at: Duration,
-    /// The call as a violation's evidence quotes it, such as `DELETE pods demo-1`.
+    /// The request as it appears in violation messages, such as `DELETE pods demo-1`.
     text: String,
     kind: String,
     rule: Option<String>,
@@ -143,8 +143,8 @@ impl FailureContext {
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
-    /// Returns the step on which the planner spent the most time, if that is at least [`STUCK_PLANNER_THRESHOLD`]. The last step
-    /// is not used, because a planner in a retry cycle stops at a different point in each seed.
+    /// Returns the action or waiting reason that took the most time, if at least [`STUCK_PLANNER_THRESHOLD`]. The most
+    /// recent one would be a poor key: in a retry loop, it differs from seed to seed.
     fn stuck_step(&self) -> Option<PlannerActivity> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
         (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())

@@ -1,6 +1,4 @@
-//! Planner coverage: the rules, actions and waiting reasons that runs have reached.
-//!
-//! The complete lists come from the operator's code.
+//! Planner coverage: which of the rules, actions and waiting reasons listed in the operator's code runs have reached.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +65,6 @@ impl Coverage {
         *self == Self::default()
     }
 
-    /// Returns the coverage of planner rules, actions and waiting reasons, in this order.
     pub(crate) fn sections(&self) -> [CoverageSection<'_>; 3] {
         let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
@@ -77,7 +74,6 @@ impl Coverage {
         ]
     }
 
-    /// Whether every rule, action and waiting reason that is not exempt was reached.
     pub(crate) fn is_complete(&self) -> bool {
         self.sections().iter().all(|section| section.never_reached.is_empty())
     }

@@ -80,7 +80,7 @@ pub fn with_failure_header(
 
 #[cfg(test)]
 impl FuzzFailure {
-    /// Builds a test safety failure with `what` as its reason and cause.
+    /// Builds a safety failure for unit tests, with `what` as its reason and cause.
     pub(crate) fn sample(seed: u64, what: &str) -> Self {
         let verdict = crate::report::Verdict::Safety;
         let attempt = Attempt {

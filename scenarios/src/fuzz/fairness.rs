@@ -29,10 +29,10 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
     scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
-/// Whether shrinking `larger` to `smaller` kept the actions that lead to each expected status message or condition.
+/// Whether the shrunk scenario `smaller` keeps the actions of `larger` that cause each expected status.
 ///
-/// It is unknown which action causes a status. So the cluster size, and all actions since the preceding member-count
-/// expectation, must be unchanged. Otherwise even a correct operator might not report the expected status.
+/// The exact cause is unknown, so this requires the same cluster size and the same actions since the last
+/// `expect N members`. Without them, even a correct operator might not report the expected status.
 pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
@@ -72,7 +72,8 @@ struct FairnessChecker {
     may_be_faulty: bool,
     /// The number of members that lost their data since the cluster was last healthy.
     lost: u32,
-    /// Whether a majority may lose its data: there is no client traffic, and the user approves a quorum recovery.
+    /// Whether the scenario may destroy the data of a majority. This requires that it has no client traffic and
+    /// approves a quorum recovery.
     may_lose_quorum: bool,
 }
 

@@ -46,7 +46,6 @@ pub(super) struct FaultLog<'a> {
     lines: Vec<(usize, &'a Instruction)>,
     /// For each instruction known to have run, an upper bound on the time at which it ran.
     executed_by: Vec<Duration>,
-    /// When each step began.
     steps_began: Vec<Duration>,
     /// The time and text of each injection.
     injected: Vec<(Duration, String)>,
@@ -106,8 +105,7 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Counts the injected and missed faults of a finished run. `situations` holds the run's situation counts, which
-    /// show at which calls the operator was killed.
+    /// Counts the injected and missed faults of a finished run. `situations` counts the operator kills at each call.
     pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
@@ -149,8 +147,8 @@ impl<'a> FaultLog<'a> {
     }
 }
 
-/// If `scheduled` kills the operator at a call, decrements that call's count in `kills`, or returns false if no such
-/// kill is left. Returns true in all other cases.
+/// Returns false if `scheduled` should have killed the operator at a call but `kills` has no kill left for that call.
+/// Decrements the count of a kill that it finds.
 fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let Some(situation) =

@@ -36,13 +36,12 @@ const HEAVY_TRAFFIC_PROBABILITY: f64 = 0.25;
 /// The probability that the database is pre-filled, so that copying it takes noticeable time.
 const LARGE_DATABASE_PROBABILITY: f64 = 0.07;
 
-/// The probability that the etcd backend quota is derived from the volume size.
 const QUOTA_FROM_VOLUME_PROBABILITY: f64 = 0.5;
 
 /// The probability of an in-place restore in a scenario whose theme does not require one.
 const IN_PLACE_RESTORE_PROBABILITY: f64 = 0.06;
 
-/// The probabilities of starting with client TLS and of changing the TLS mode, unless the theme decides.
+/// The probability of starting with client TLS, unless the scenario's theme sets the TLS mode.
 const TLS_PROBABILITY: f64 = 0.15;
 const TLS_SWITCH_PROBABILITY: f64 = 0.1;
 
@@ -55,8 +54,7 @@ const USER_ERROR_PROBABILITY: f64 = 0.06;
 /// The probability of scheduled backups and restore drills in a scenario whose theme does not require them.
 const SCHEDULED_BACKUP_PROBABILITY: f64 = 0.03;
 
-/// The probabilities of a service mesh sidecar in every pod, and of an admission policy that rejects pods without an
-/// owner.
+/// The probability that a service mesh injects a sidecar into every pod.
 const SERVICE_MESH_PROBABILITY: f64 = 0.05;
 const POD_OWNER_POLICY_PROBABILITY: f64 = 0.1;
 
@@ -131,8 +129,8 @@ fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
     }
 }
 
-/// Generates the theme's opening steps, then one to three random changes under faults, then the theme's later steps.
-/// Only a theme with a side activity, which has no step of its own, can get three changes.
+/// Generates the theme's opening steps, then one or two random changes under faults, then the theme's later steps. A
+/// theme with a side activity has no step of its own, so it can get a third change.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
     theme: &Theme,

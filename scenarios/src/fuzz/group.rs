@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{cause::Cause, failure::FuzzFailure};
 
-/// The failures that share one cause.
 #[derive(Debug, Serialize)]
 pub(crate) struct FailureGroup<'a> {
     pub cause: &'a Cause,

@@ -67,7 +67,7 @@ pub struct Attempt {
     pub reason: Option<String>,
     /// Details of the failure: the violated invariant and the cluster's status messages.
     pub explanation: Vec<String>,
-    /// The number of injected faults for each combination of fault kind and cluster situation.
+    /// How many faults were injected, for each combination of fault kind and cluster state or operator call.
     pub situations: BTreeMap<String, u64>,
     /// The number of writes that the operator made.
     pub writes: u64,

@@ -17,7 +17,6 @@ const COMPARED_KINDS: [&str; 6] = [
     "statefulsets.apps",
 ];
 
-/// Creation and deletion counts, by object or by kind.
 type ChurnCounts = BTreeMap<String, ChurnCount>;
 
 /// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.

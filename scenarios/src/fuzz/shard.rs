@@ -36,7 +36,6 @@ pub(crate) struct ShardResult {
     pub suite: Option<SuiteResult>,
 }
 
-/// Whether a shard is still running, or why it stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ShardState {
@@ -113,7 +112,7 @@ pub(crate) fn is_result_file(path: &Path) -> bool {
 
 /// Identifies this build: by its commit if `BUILD_COMMIT` was set, and otherwise by its executable.
 pub(crate) fn build_id() -> io::Result<String> {
-    /// How many leading bytes of the executable are hashed. They include the linker's build ID, which is enough.
+    /// The number of leading bytes of the executable that are hashed. They contain the linker's unique build ID.
     const HASHED_PREFIX_BYTES: u64 = 16 * 1024;
     if option_env!("BUILD_COMMIT").is_some_and(|commit| !commit.is_empty()) {
         return Ok(BUILD_VERSION.clone());

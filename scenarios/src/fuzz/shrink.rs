@@ -119,7 +119,6 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Simplifies each instruction repeatedly while the scenario still fails.
     fn simplify_instructions(&mut self) {
         for step in 0..self.best.steps.len() {
             for index in 0..self.best.steps.get(step).map_or(0, |it| it.instructions.len()) {

@@ -23,22 +23,17 @@ use crate::scenario::{
     slot::Value,
 };
 
-/// A concurrent activity that a scenario theme can require.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SideActivity {
-    /// See [`switch_tls`].
     SwitchOfTls,
-    /// See [`add_etcd_user`].
     Tenant,
-    /// See [`schedule_drills`].
     Drills,
 }
 
 /// The probability that a TLS change switches to certificates issued by cert-manager.
 const CERT_MANAGER_PROBABILITY: f64 = 0.3;
 
-/// The probabilities that, during faults, the user pauses the cluster, holds restarts for approval, or restarts all
-/// members.
+/// The probability that the user pauses reconciliation while faults are active.
 const PAUSE_PROBABILITY: f64 = 0.04;
 const HOLD_RESTARTS_PROBABILITY: f64 = 0.04;
 const RESTART_ALL_PROBABILITY: f64 = 0.04;
@@ -149,8 +144,8 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the last `wait` before index `healed`. A user request must be inserted before that wait;
-/// otherwise a stale status would make the request look complete.
+/// Returns the index of the last `wait` before index `healed`. New user actions go before that wait, so that the status
+/// is up to date when the expectations are checked.
 fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
     step.instructions[..healed]
         .iter()
@@ -192,8 +187,8 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with([Value::Number(2)]));
 }
 
-/// Inserts the expectation that the second cluster has `count` members, and returns the index of `heal everything`. The
-/// expectation directly follows the heal, because the other expectations may require an idle operator.
+/// Inserts `expect` for `count` members of the second cluster, and returns the index of `heal everything`. It goes
+/// right after the heal, because later expectations may require that the operator is idle.
 fn expect_second_cluster(step: &mut Step, count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;

@@ -31,7 +31,7 @@ pub struct GeneratedEpisodes {
     pub goes_back: bool,
 }
 
-/// The probabilities that an episode fills the database, or performs a point-in-time recovery.
+/// The probability that a soak episode fills the database up to its quota.
 const FULL_DATABASE_PROBABILITY: f64 = 0.1;
 const RESTORE_PROBABILITY: f64 = 0.2;
 

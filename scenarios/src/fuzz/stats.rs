@@ -60,7 +60,6 @@ impl CampaignStats {
         self.landings += shard.landings;
     }
 
-    /// Returns the number of failed runs that match no known failure.
     pub(crate) fn new_failures(&self) -> u64 {
         self.failed.saturating_sub(self.known)
     }

@@ -13,11 +13,11 @@ use crate::scenario::{Step, VolumeRetention};
 pub(super) struct Theme {
     /// Generates the steps that precede the random changes.
     pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// Generates the step that follows the random changes, or `None` if the cluster's state rules it out.
+    /// Generates the theme's step after the random changes. Returns `None` if it is impossible in the cluster's state.
     pub middle: fn(&mut ScenarioGenerator) -> Option<Step>,
     /// Generates the final steps, which follow the optional in-place restore.
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// The activity that runs during a random change, for themes that have no step of their own.
+    /// An activity that overlaps a randomly generated step. Only themes without a step of their own have one.
     pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
@@ -39,7 +39,7 @@ pub(super) struct Theme {
     pub restores: bool,
     /// Whether a majority loses its data. There is then no client traffic, because acknowledged writes may be lost.
     pub loses_quorum: bool,
-    /// Whether the scenario waits for minutes, which makes heavy client traffic expensive.
+    /// Whether the scenario contains waits of several minutes, during which heavy client traffic is slow to simulate.
     pub waits_long: bool,
 }
 

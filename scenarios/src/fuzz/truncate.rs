@@ -31,8 +31,8 @@ impl ScenarioPosition {
     }
 }
 
-/// Returns truncated copies of `scenario`, shortest first. There is one copy for each wait or expectation in the
-/// failing step. The copy is cut off at that instruction, and ends with a wait that lasts until just after `at`.
+/// Returns copies of `scenario` that end just after the violation at `at`, shortest first. Each copy replaces a
+/// different wait or expectation of the failing step, and all that follows it, with one final wait.
 pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
     let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();

@@ -91,7 +91,6 @@ static ALIASES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Returns all pairs of a canonical pattern and its alias.
 pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
     let faults = all_definitions().filter_map(|it| Some((it.words, it.older_words?)));
     ALIASES.iter().copied().chain(faults)

@@ -15,7 +15,7 @@ use super::{
 
 /// Tracks which fault targets can exist at each line of a scenario.
 pub(super) struct TargetValidator {
-    /// Upper bound on the number of pods, or `None` after any action or fault that may make the operator add one.
+    /// Upper bound on the number of pods. `None` (unknown) after an action or fault that might add a pod.
     pub(super) pods: Option<u32>,
     pub(super) has_zones: bool,
 }

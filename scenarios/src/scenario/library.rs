@@ -59,7 +59,6 @@ pub fn find_matching(argument: &str) -> Result<Vec<NamedScenario>, LoadError> {
     if found.is_empty() { Err(unknown_scenario_error(argument)) } else { Ok(found) }
 }
 
-/// Whether `name` matches `pattern`, in which `*` stands for any characters.
 fn matches_wildcard(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == name,

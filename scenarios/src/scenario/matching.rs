@@ -146,7 +146,6 @@ fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) 
     }
 }
 
-/// Parses the words from `at` onwards as a fault.
 fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
     let rest = words.get(at..).unwrap_or_default();
     match match_sentence_or_alias(rest, Sentence::is_immediate_fault) {

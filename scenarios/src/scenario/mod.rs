@@ -66,7 +66,8 @@ pub struct Scenario {
     pub traffic: Option<Traffic>,
     /// The Kubernetes environment: topology, installed add-ons and existing objects.
     pub surroundings: KubernetesSetup,
-    /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles check the run.
+    /// Whether the scenario is unscripted: actions may overlap freely, impossible ones are skipped, and general checks
+    /// ([`Oracle`]) replace exact expectations.
     pub unscripted: bool,
     pub steps: Vec<Step>,
     /// Expectations that are checked after the last step.
@@ -149,11 +150,11 @@ pub enum Expectation {
     BackupNames { text: String, within: Span },
     /// The in-place restore completes. Client traffic then resumes.
     Restored { within: Span },
-    /// The status shows that the archived log covers the recorded restore target.
+    /// The cluster's status shows that the point-in-time recovery target has been archived.
     MomentStored { within: Span },
-    /// Every key of the recorded restore target is readable, unless clients have overwritten it since.
+    /// Every key in the point-in-time recovery target is readable, unless clients have overwritten it since.
     MomentReadable,
-    /// Another drill (restore test) passes.
+    /// One more restore test (drill) passes.
     Drilled { within: Span },
     /// If `admitted`, the EtcdUser can access its own keys and no others. Otherwise it can access no keys.
     Tenant { admitted: bool, within: Span },
@@ -169,7 +170,7 @@ pub enum Expectation {
     OwnUntouched,
     /// No invariant was violated at any time so far.
     NoViolation,
-    /// One of the checks that end an unscripted scenario.
+    /// A general check that must hold at the end of an unscripted scenario, whatever the user did before.
     Oracle { oracle: Oracle, within: Span },
 }
 

@@ -7,8 +7,8 @@ use crate::inputs::Yaml;
 /// An expectation that an unscripted scenario checks after all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oracle {
-    /// All members agree and a new client can write. Also met if no copy of the data is left, or if a status condition
-    /// says that the restore was rejected.
+    /// The cluster recovers: all members agree and a new client can write. The check also passes if all copies of the
+    /// data are lost, or if a status condition says that the restore was rejected.
     Recovers,
     /// The cluster is Ready with its current spec, or a status condition says that the spec was rejected.
     Converges,
@@ -16,7 +16,7 @@ pub enum Oracle {
     BackupSucceeds,
     /// Applying this spec patch changes one of the cluster's objects, or a status condition rejects the patch.
     EditHasEffect(Yaml),
-    /// The cluster has the same objects as a second one that is created with its current spec.
+    /// The cluster's Kubernetes objects match those of a new cluster that is created from the same spec.
     SameAsNew,
 }
 

@@ -35,7 +35,6 @@ pub(crate) fn parse_instruction(line: &str) -> Option<Instruction> {
     }
 }
 
-/// Returns the leading comment lines without their `#`.
 fn leading_comment(text: &str) -> Vec<String> {
     let comments = text.lines().map_while(|line| line.trim().strip_prefix('#'));
     comments.map(|line| line.trim().to_owned()).collect()
@@ -75,7 +74,6 @@ struct ScenarioParser<'a> {
     cluster: Option<Cluster>,
     traffic: Option<Traffic>,
     run_as: ScenarioOptions,
-    /// Whether clients connect over TLS.
     tls: bool,
     quota_follows: bool,
     unscripted: bool,

@@ -142,7 +142,6 @@ fn parse_in_range(text: &str, least: u32, most: u32) -> Result<u32, String> {
     number.ok_or_else(|| format!("`{text}` is not a number from {least} to {most}"))
 }
 
-/// Splits a pod name into its cluster name and ordinal.
 pub(super) fn parse_pod_name(word: &Word) -> Option<(&str, u32)> {
     let (cluster, ordinal) = word.text.rsplit_once('-')?;
     Some((cluster, ordinal.parse().ok().filter(|ordinal| *ordinal <= MAX_CLUSTER_SIZE)?))

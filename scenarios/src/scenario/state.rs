@@ -1,14 +1,13 @@
 //! Tracks the expected cluster state while a scenario is parsed or generated, and rejects instructions that are invalid
 //! in that state. Each user action's definition holds the rules for that action.
 //!
-//! Invariants: a sequence of instructions is rejected only if it could not pass in any world.
+//! Invariant: instructions are rejected only if they could pass neither in simulation nor on a real cluster.
 
 use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, VolumeRetention};
 
 const NO_ETCD_USER_ERROR: &str =
     "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
-/// Fails with the message `why` unless `condition` holds.
 pub(super) fn ensure(condition: bool, why: &str) -> Result<(), String> {
     if condition { Ok(()) } else { Err(why.to_owned()) }
 }
@@ -41,18 +40,18 @@ pub struct ScenarioState {
     pub beside: Option<u32>,
     /// Number of external members, once the user has started any.
     pub elsewhere: Option<u32>,
-    /// Whether the cluster has joined external members whose removal the user has not approved yet.
+    /// Whether the cluster has joined an external etcd cluster, and the user has not yet approved removing its members.
     pub guest: bool,
     pub paused: bool,
-    /// Whether an earlier action saved an approval, which a later action may reuse.
+    /// Whether an earlier action saved an approval annotation, so that a later action can apply it.
     pub noted: bool,
     /// A backup was requested.
     pub backed_up: bool,
-    /// Backups and drills are scheduled.
+    /// Whether backups and restore tests (drills) are scheduled.
     pub has_drills: bool,
     /// An in-place restore was requested.
     pub goes_back: bool,
-    /// Progress towards a restore target, once continuous backup is enabled.
+    /// Progress towards a point-in-time recovery target; `None` until continuous backup is enabled.
     pub moment: Option<RestoreTargetStage>,
     /// Kubernetes objects that the user owns.
     pub own: Vec<UserObject>,
@@ -60,11 +59,11 @@ pub struct ScenarioState {
     pub tenant: Option<bool>,
     /// Whether a pod quota limits the number of pods to the number of members.
     pub fits: bool,
-    /// All PVCs are being deleted; only running pods keep their volumes alive.
+    /// Whether the user has deleted all PVCs. Each stays in `Terminating` only while its pod runs.
     pub claims_go: bool,
     /// The cluster's certificates are to be signed by an external issuer.
     pub awaits_signer: bool,
-    /// The heading says `unscripted`.
+    /// Whether the scenario is declared `unscripted`, which lets actions overlap freely.
     pub unscripted: bool,
 }
 
@@ -117,7 +116,6 @@ impl ScenarioState {
         }
     }
 
-    /// Records that the user creates the cluster declared in the heading.
     pub(super) fn create_cluster(&mut self) -> Result<(), String> {
         self.require_no_cluster()?;
         (self.created, self.has_drills) = (true, false);

@@ -29,7 +29,6 @@ const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
     ("back up", &["backup", "snapshot"]),
 ];
 
-/// Builds the syntax error for line `number`, whose content is `text`.
 pub(super) fn syntax_diagnostic(
     words: &[Word],
     mismatch: &Mismatch,

@@ -1,6 +1,6 @@
-//! `scenarios adapter`: creates one cluster and prints the value of each adapter expression.
+//! `scenarios adapter`: creates one cluster and prints each value that the adapter reads from it.
 //!
-//! An expression that never yields a value is reported with the reason.
+//! If an expression in the adapter file never yields a value, the command prints why.
 
 use std::sync::Arc;
 

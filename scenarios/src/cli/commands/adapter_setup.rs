@@ -73,7 +73,7 @@ pub(super) fn retain_supported(
     Ok(skipped)
 }
 
-/// Returns the scenario as it will run with this adapter, and the sentences that were skipped.
+/// Returns the scenario without the lines that the adapter's operator does not support, and a list of those lines.
 pub(super) fn adapt_scenario(
     options: &Run,
     adapter: Option<&Adapter>,

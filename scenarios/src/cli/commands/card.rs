@@ -46,7 +46,6 @@ const START_INTERVAL: Duration = Duration::from_millis(500);
 
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A run of one scenario, seed and operator that has not started yet.
 struct PlannedRun {
     card: usize,
     args: Vec<String>,
@@ -183,8 +182,8 @@ async fn execute_runs(
     Ok(())
 }
 
-/// Executes `run` in a child process. Returns the index of its score card, its result, and whether the process exited
-/// with the crash code without printing a report.
+/// Executes `run` in a child process. Returns the index of its score card, its result, and whether the process crashed
+/// before it printed a report.
 async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), CommandError> {
     let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);

@@ -65,7 +65,6 @@ pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandEr
     Ok(())
 }
 
-/// Builds the options of the `run` and `fuzz` commands that `ci` consists of.
 fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
     let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();

@@ -52,7 +52,6 @@ fn io_error(doing: &'static str) -> impl FnOnce(io::Error) -> CommandError {
     move |error| failed_to(format!("{doing}: {error}"))
 }
 
-/// Runs `seed` in two concurrent processes and returns their trace hashes.
 fn run_twice(
     scenario: &str,
     seed: u64,

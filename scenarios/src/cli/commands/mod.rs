@@ -107,7 +107,6 @@ fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Like [`write_atomically`], with an error that names the file.
 fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
     write_atomically(path, text)
         .map_err(|why| failed_to(format!("write {}: {why}", path.display())))

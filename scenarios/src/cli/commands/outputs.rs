@@ -38,7 +38,6 @@ struct HtmlPages {
     folder: PathBuf,
     /// The prefix of links from the index to the pages in `folder`.
     link: String,
-    /// The link to each run's page, if it has one.
     names: Vec<Option<String>>,
 }
 

@@ -27,13 +27,11 @@ use crate::{
     scenario::{Scenario, library, library::NamedScenario},
 };
 
-/// The maximum number of smaller scenarios to try per bug.
 const MAX_SHRINK_ATTEMPTS: u32 = 40;
 
-/// The time after which shrinking starts no new attempt. One can take a minute if members keep failing TLS handshakes.
+/// The time limit for starting new shrink attempts. An attempt can take a minute if members fail TLS handshakes.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The default number of generated scenarios to try per bug.
 const DEFAULT_SEED_COUNT: u64 = 30;
 
 pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
@@ -67,7 +65,6 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
     Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
 }
 
-/// Whether the options ask to search for bugs rather than just list them.
 fn is_search_requested(options: &Planted) -> bool {
     let Planted { names, run, seeds, shard, card, json } = options;
     let has_options = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
@@ -109,14 +106,13 @@ struct BugSearch {
     walk: Scenario,
     files: Vec<NamedScenario>,
     kinds: Vec<Fault>,
-    /// Whether the unmodified operator passes, cached by run number.
+    /// For each scenario tried so far (by run number), whether the operator passes it without a planted bug.
     passes: BTreeMap<u64, bool>,
 }
 
-/// The run number of the first built-in scenario. Lower numbers are seeds of generated scenarios.
+/// Added to a built-in scenario's index to give its run number. Lower run numbers are seeds of generated scenarios.
 const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
-/// A scenario and seed that detect a planted bug.
 struct BugDetection {
     scenario: Scenario,
     seed: u64,

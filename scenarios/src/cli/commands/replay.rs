@@ -45,7 +45,6 @@ pub(super) fn replay(options: &Replay) -> Result<Verdict, CommandError> {
     }
 }
 
-/// Returns an error message if both trace hashes are known and differ.
 fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<String> {
     let (recorded, now) = (recorded?, now?);
     (recorded != now).then(|| {
@@ -136,7 +135,6 @@ fn find_in_text(text: &str) -> Option<RecordedRun> {
     Some(RecordedRun { line: unescape_xml(&last?), trace_hash: None })
 }
 
-/// Decodes the XML entities that a JUnit report uses.
 fn unescape_xml(line: &str) -> String {
     let plain = line.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"");
     plain.replace("&amp;", "&")

@@ -49,7 +49,6 @@ pub(super) fn print_json_and_get_verdict(
     Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.effective_verdict())))
 }
 
-/// Runs every scenario and seed that the options select, and returns their reports.
 pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> {
     let mut entries =
         if options.all { library::all_built_in()? } else { load_scenarios(&options.scenarios)? };
@@ -99,7 +98,6 @@ pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> 
     Ok(reports)
 }
 
-/// A scenario to run, with its seed and planted bug.
 #[derive(Clone, Copy)]
 struct PlannedRun<'a> {
     entry: &'a NamedScenario,

@@ -83,7 +83,7 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
     Ok(worst)
 }
 
-/// Whether the fault only affects the operator or the API server, so that object churn should match a fault-free run.
+/// Whether the fault hits only the operator or the API server. If so, no extra objects may be created or deleted.
 fn is_operator_or_api_fault(fault: &Fault) -> bool {
     matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
 }

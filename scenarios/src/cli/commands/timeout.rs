@@ -1,7 +1,7 @@
 //! Runs a simulation with a wall-clock timeout.
 //!
-//! The caller always returns on time. A timed-out simulation stops at its next event; if it emits none, its thread
-//! leaks until the program exits.
+//! The call returns when the timeout expires. The simulation's thread then stops at its next event; if there is none,
+//! the thread leaks until the program exits.
 
 use std::{
     panic::resume_unwind,

@@ -1,4 +1,5 @@
-//! Renders score cards as text and as a side-by-side HTML page. Every failure has a command that reproduces it.
+//! Renders the score cards (per-operator results) of `scenarios card` as text and as a side-by-side HTML page. Every
+//! failure has a command that reproduces it.
 
 use std::collections::BTreeSet;
 

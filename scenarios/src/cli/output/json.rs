@@ -33,7 +33,6 @@ impl RunReporter for ProgressReporter {
     }
 }
 
-/// The top-level JSON document, with all runs of one command.
 #[derive(Serialize)]
 struct JsonReport<'a> {
     verdict: Verdict,

@@ -7,7 +7,6 @@ use chaos::world::CallCounts;
 use super::format_short_duration;
 use crate::report::StepReport;
 
-/// Kubernetes verbs and etcd methods that do not modify anything.
 const READ_ONLY_CALLS: [&str; 13] = [
     "get",
     "list",

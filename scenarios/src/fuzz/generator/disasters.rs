@@ -34,8 +34,8 @@ use crate::scenario::{
 /// pod by up to five minutes.
 const ARCHIVE_TIMEOUT_MS: u64 = 900_000;
 
-/// Milliseconds to wait for deleted pods to terminate. A pod that was still running could form a quorum with a
-/// surviving member, and the approval of the quorum recovery would then be used up.
+/// Milliseconds to wait for deleted pods to terminate. Otherwise a terminating pod could briefly restore quorum, which
+/// would use up the user's approval of the quorum recovery.
 const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
@@ -114,7 +114,6 @@ impl ScenarioGenerator {
         Step { title: "beside its volumes".to_owned(), instructions }
     }
 
-    /// Generates a step that backs up the cluster and restores it in place under faults.
     pub(in crate::fuzz) fn in_place_restore_step(&mut self) -> Step {
         let mut instructions = self.backup_instructions();
         if self.random.random_bool(BACKUP_STATUS_LOSS_PROBABILITY) {
@@ -157,8 +156,8 @@ impl ScenarioGenerator {
         Step { title: "back to a moment".to_owned(), instructions }
     }
 
-    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. The backup store holds writes
-    /// that the survivor never received, and etcd reuses their revisions.
+    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. This tests a backup store that
+    /// holds writes which the recovered cluster lacks, and whose revision numbers etcd has since reused.
     pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
         if !self.can_restore() {
             return vec![self.quorum_loss_step(), self.final_step()];
@@ -197,7 +196,6 @@ impl ScenarioGenerator {
         self.fault_until_healed("cut off", 2).into_iter().chain(wait_instruction(3_000)).collect()
     }
 
-    /// Returns instructions that take a backup under faults and expect it to complete.
     fn backup_instructions(&mut self) -> Vec<Instruction> {
         // With a pod quota, the backup would start only after the lagging member has caught up.
         let fits = self.random.random_bool(POD_QUOTA_PROBABILITY);

@@ -22,13 +22,13 @@ use crate::scenario::{
     slot::Value,
 };
 
-/// Milliseconds from the start of a CA rotation until shortly before members restart with certificates from the new CA.
+/// Milliseconds to wait after a CA rotation starts, so that the next faults hit the restart with the new certificates.
 const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 
-/// Milliseconds from the restart for the new CA until shortly before members restart again to stop trusting the old CA.
+/// Milliseconds to wait during a CA rotation, so that the next faults hit the restart that removes the old CA.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
-/// The probability that a CA rotation runs until the old CA is removed. That takes as long as two other scenarios.
+/// The probability of waiting until a CA rotation removes the old CA. The wait costs as much time as two scenarios.
 const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
 
 /// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.

@@ -52,13 +52,12 @@ pub struct ScenarioGenerator {
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
     state: ScenarioState,
-    /// Whether members have already run the desired version. Until they have, no further upgrade is generated: etcd
-    /// cannot skip a release, even if the cluster is stopped in between.
+    /// Whether the members have run the desired etcd version. The next upgrade must wait for this, because etcd cannot
+    /// skip a release, even if the cluster is stopped in between.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
     volumes_grow: bool,
-    /// The volume topology: which nodes can mount a volume.
     pub(super) volumes: VolumeTopology,
     /// The minimum size that the cluster is scaled to.
     pub(super) fewest: u32,
@@ -72,7 +71,7 @@ pub struct ScenarioGenerator {
     pub(super) loses_quorum: bool,
     /// Whether the scenario may restore the cluster in place.
     pub(super) goes_back: bool,
-    /// Whether the cluster has taken over from external members.
+    /// Whether the cluster has already migrated from external etcd members.
     has_moved: bool,
 }
 
@@ -225,8 +224,8 @@ impl ScenarioGenerator {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Whether a correct operator can survive the node loss, if any, that `fault` causes. If the node is replaced,
-    /// volumes must not be node-local. If not, every node must be able to mount them, and no other node may be gone.
+    /// Whether a correct operator can survive `fault`, if it destroys a node. If the node is replaced, volumes must not
+    /// be node-local. If it is lost for good, every node must be able to mount them, and no other node may be lost.
     fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
         match (destroys_node(fault), fault.duration()) {
             (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
@@ -301,7 +300,6 @@ impl ScenarioGenerator {
     }
 }
 
-/// Builds an expectation with the standard convergence timeout.
 fn expect_eventually(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
     Span::from_millis(CONVERGE_TIMEOUT_MS).map(make).map(Instruction::Expect)
 }

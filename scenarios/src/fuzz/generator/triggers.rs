@@ -6,10 +6,9 @@ use chaos::{
     targeting::{FaultTrigger, OperatorCall, TriggerSituation},
 };
 
-/// The probability of keeping a fault whose trigger the step is not expected to fire. A repair or restore still may.
+/// The probability of keeping a fault whose trigger will probably not fire. A repair or restore might still fire it.
 pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
-/// How a step changes the number of members.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SizeChange {
     pub(super) grows: bool,
@@ -17,7 +16,7 @@ pub(super) struct SizeChange {
 }
 
 impl SizeChange {
-    /// Whether the step causes the cluster state and the operator call that this fault waits for.
+    /// Whether a step with this size change causes the cluster state and operator call that trigger `scheduled`.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
             FaultTrigger::When(TriggerSituation::Learner | TriggerSituation::Unstarted) => {

@@ -21,7 +21,6 @@ use simulator::determinism::Seed;
 use self::unscripted::UnscriptedFaults;
 pub use crate::compat::fuzz_swarm::*;
 
-/// The maximum duration of a fault in a scripted scenario.
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
 
 /// Draws random faults from a seed-specific subset of the fault kinds (swarm testing).

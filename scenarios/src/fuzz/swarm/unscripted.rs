@@ -16,14 +16,15 @@ const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
 const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
-/// The maximum duration of faults that are expensive to simulate. It exceeds the two shorter [`CLUSTER_TIMEOUTS_SECS`].
+/// The maximum duration of faults that are slow to simulate. It still exceeds the cluster timeouts of 50 s and 60 s.
 const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
 /// The node monitor grace period, the operator's member and learner timeouts, and the default toleration of an
 /// unreachable node. Some faults are timed to end just before or after one of these timeouts.
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability of enabling a fault kind whose `odds` are zero. Scripted scenarios never use such kinds.
+/// The probability that a seed enables a fault kind that has no probability of its own (its `odds` field is zero).
+/// Scripted scenarios never use those kinds.
 const ZERO_ODDS_FAULT_PROBABILITY: f64 = 0.5;
 
 /// The fault kinds enabled for one seed, and the random stream that draws from them.

@@ -20,11 +20,6 @@ use crate::{
     },
 };
 
-/// Checks that a correct operator can pass the unscripted scenario.
-///
-/// # Errors
-///
-/// Returns the reason why it cannot.
 pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
     let (done, obstacles) = (Vec::new(), BTreeSet::new());
     let mut state = FairnessChecker { scenario, spec: Value::Null, done, obstacles };

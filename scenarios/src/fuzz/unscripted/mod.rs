@@ -35,8 +35,8 @@ use crate::{
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
-/// The share of *narrow* seeds, which repeat a few operations on one or two fields. They reach states that take two
-/// specific operations to build up. In other seeds, a third operation usually destroys such a state first.
+/// The fraction of seeds that repeat only a few operations on one or two fields (*narrow* seeds). Some states take two
+/// specific operations to reach, and with more variety a third operation usually undoes the first one.
 const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
@@ -78,9 +78,9 @@ struct UnscriptedGenerator {
     kinds: Vec<Fault>,
     is_safety_only: bool,
     is_narrow: bool,
-    /// The factor by which this environment needs more time than the default one.
+    /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
-    /// How many more operations get a wait of only a few seconds, so that they run while the cluster bootstraps.
+    /// The number of upcoming waits that are cut to a few seconds, so that operations run while the cluster bootstraps.
     hurried: u32,
     /// The kinds of data corruption that faults have caused so far.
     damages: Vec<DamageKind>,
@@ -89,11 +89,9 @@ struct UnscriptedGenerator {
     prefix: Option<&'static ScenarioPrefix>,
     /// The tracked scenario state, which validates each instruction as the parser will.
     state: ScenarioState,
-    /// Keys of the annotations that the user has set.
     annotations: BTreeSet<&'static str>,
     /// The names of the prerequisite objects that were already created.
     prepared: BTreeSet<&'static str>,
-    /// The lines of the current step.
     lines: Vec<Instruction>,
 }
 
@@ -182,7 +180,6 @@ impl UnscriptedGenerator {
     }
 }
 
-/// Picks one of `items` with a probability proportional to its weight.
 fn choose_weighted<T: Copy>(
     random: &mut SmallRng,
     items: &[T],

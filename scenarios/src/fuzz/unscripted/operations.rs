@@ -23,7 +23,7 @@ enum Operation {
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static Annotation),
-    /// An action from the input table: its alternative scenario lines, and the spec paths that must be set.
+    /// An action from `inputs/table.yaml`: the scenario lines to choose from, and the spec paths that must be set.
     Other(&'static [String], &'static [String]),
     Fault,
     /// A fault that destroys the data of one, most or all members at once.
@@ -35,8 +35,7 @@ enum Operation {
     RepeatAdvice,
 }
 
-/// The operations that are not defined in the input table, each with the share of seeds that use it and its weight in
-/// those seeds.
+/// The operations that are not in `inputs/table.yaml`, as `(operation, probability that a seed uses it, weight)`.
 const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
     (Operation::Edit, 0.9, 6),
     (Operation::EditAndUndo, 0.4, 2),
@@ -79,7 +78,6 @@ impl UnscriptedGenerator {
         self.push_wait(1_000);
     }
 
-    /// Chooses the operations that this seed uses, with their weights.
     fn choose_operations(&mut self) -> Vec<(Operation, u32)> {
         let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == InputTiming::Always);
         let annotations = annotations
@@ -95,7 +93,7 @@ impl UnscriptedGenerator {
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
     }
 
-    /// Chooses the operations for a narrow seed: spec edits, and one or two other operations that the spec allows.
+    /// Chooses a small set of operations, with weights: spec edits, and one or two others that the spec allows.
     fn choose_few_operations(
         &mut self,
         mut all: Vec<(Operation, f64, u32)>,

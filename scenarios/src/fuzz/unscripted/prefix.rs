@@ -10,10 +10,9 @@ use crate::{
     scenario::{Action, Instruction, actions::generic::PATCH_SPEC, parse::parse_instruction},
 };
 
-/// The share of seeds that start with a prefix.
 const PREFIX_PROBABILITY: f64 = 0.1;
 
-/// Chooses the prefix of a seed, if it has one, and gives `spec` the values that the prefix needs.
+/// Sometimes picks a fixed opening sequence for the scenario, and merges the spec values that it needs into `spec`.
 pub(super) fn draw(
     random: &mut SmallRng,
     kinds: &[Fault],

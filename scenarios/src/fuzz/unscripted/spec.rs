@@ -13,8 +13,8 @@ use crate::{
 
 type FieldEntry = (&'static String, &'static Field);
 
-/// Returns the probability that `field` is set at creation rather than by a later edit. It is higher for a `latent`
-/// field, which needs time to take effect, and lower for other fields, whose edits test a rollout.
+/// Returns the probability that `field` is set at creation rather than by a later edit. Fields that take effect slowly
+/// (`latent`) are set early more often. Other fields are edited more often, to test a rollout.
 fn set_at_creation_probability(field: &Field) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
@@ -22,7 +22,8 @@ fn set_at_creation_probability(field: &Field) -> f64 {
 /// The maximum number of attempts to find a valid edit. It is rarely reached unless the seed uses very few fields.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// A field's weight when choosing an edit is this plus its `odds`. So `size` is edited more often than a label.
+/// Added to a field's probability to give its weight in random edits. Rare fields, such as labels, are thus still
+/// edited, but less often than `size`.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
@@ -32,7 +33,7 @@ pub(super) struct SpecGenerator {
     mistake: Option<(&'static str, Value)>,
     /// The valid spec before the last edit.
     previous: Value,
-    /// The fields that this seed edits.
+    /// The spec fields that this scenario's random edits may change.
     rows: Vec<FieldEntry>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
@@ -70,7 +71,7 @@ impl SpecGenerator {
         spec
     }
 
-    /// Limits edits to one or two fields that take effect immediately, preferring those with high `odds`.
+    /// Limits edits to one or two fields that take effect immediately, preferring fields with a high probability.
     pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
         let rows =
             TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == InputTiming::Always);
@@ -92,7 +93,6 @@ impl SpecGenerator {
         self.valid["size"].as_u64().unwrap_or(0)
     }
 
-    /// Returns the cluster declaration for a scenario that starts with this spec.
     pub(super) fn cluster_declaration(&self) -> Cluster {
         let is_retained = self.valid["storage"]["retentionPolicy"] == "Retain";
         Cluster {
@@ -127,8 +127,8 @@ impl SpecGenerator {
         written
     }
 
-    /// Clears the invalid value in `mistake`, then applies `change`. Returns the resulting merge patch, or `None` if
-    /// nothing changed.
+    /// Removes any deliberately invalid value, then applies `change`. Returns the resulting merge patch, or `None` if
+    /// the spec is unchanged.
     fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
         let before = self.stored_spec();
         self.mistake = None;
@@ -168,7 +168,6 @@ impl SpecGenerator {
         candidate == self.valid || self.accept_if_allowed(candidate, when)
     }
 
-    /// Sets a random field to an invalid value, and returns the patch.
     pub(super) fn set_invalid_value(&mut self, random: &mut SmallRng) -> Option<Yaml> {
         let rows: Vec<FieldEntry> =
             TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
@@ -289,7 +288,7 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut S
     }
 }
 
-/// Finds the first path that a field in `spec` `needs` but that is not set, and returns a field at or below it.
+/// Finds a spec path that is unset although another field requires it, and picks a field at or below that path.
 fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldEntry> {
     let mut needs = TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;

@@ -118,8 +118,8 @@ fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
     Ok(())
 }
 
-/// Defaults for advice actions, which require an unscripted scenario: following advice can lose data at any time, and
-/// only the oracles can check that.
+/// Default field values for the actions that follow the commands in status conditions. Those commands can lose data at
+/// any time, so they are allowed only in unscripted scenarios, whose checks account for that.
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
 

@@ -36,7 +36,7 @@ use crate::{
 pub struct ActionDefinition {
     /// The sentence pattern, with a `<slot>` for each argument.
     pub words: &'static str,
-    /// An alias pattern. The printer always uses `words`.
+    /// An alternative sentence pattern that also parses. The printer always uses `words`.
     pub also: Option<&'static str>,
     /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,
@@ -68,7 +68,6 @@ pub enum DataEffect {
     Ends,
 }
 
-/// Default field values for action definitions: requires an existing cluster and leaves its data unchanged.
 const ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     words: "",
     also: None,

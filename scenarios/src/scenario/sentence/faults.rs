@@ -10,7 +10,6 @@ use chaos::{
 use super::{FileSection, Sentence, Statement, StatementBuilder};
 use crate::scenario::{Action, faults::fill_slots, slot::Value};
 
-/// Patterns that inject a fault immediately.
 static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =
     LazyLock::new(|| all_definitions().map(sentence_for_fault).collect());
 
@@ -34,7 +33,6 @@ fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
     Sentence::new(row.words, &[FileSection::Step], row.cause, make)
 }
 
-/// Builds a statement that injects `kind` immediately, with its slots filled from `values`.
 pub(super) fn immediate_fault_statement(kind: Fault, values: &[Value]) -> Option<Statement> {
     fill_slots(kind, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
 }

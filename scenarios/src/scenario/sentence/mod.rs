@@ -49,7 +49,7 @@ pub enum Statement {
     /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
     Environment(Setting),
-    /// Actions may overlap in any way, and the oracles check the result.
+    /// Marks the scenario as unscripted: actions may overlap freely, and general checks replace exact expectations.
     Unscripted,
     Step(String),
     Finally,
@@ -93,7 +93,7 @@ impl Sentence {
         Self { form: Cow::Borrowed(form), places, meaning, make }
     }
 
-    /// Whether this sentence can fill a `<fault>` slot.
+    /// Whether this sentence injects a fault immediately. Only those sentences can fill a `<fault>` slot.
     pub(super) fn is_immediate_fault(&self) -> bool {
         matches!(self.make, StatementBuilder::Fault(_))
     }
@@ -116,7 +116,6 @@ impl Sentence {
     }
 }
 
-/// The `finally` keyword, which starts the last section of a scenario file.
 static FINALLY_SENTENCE: Sentence = Sentence::new(
     "finally",
     &[FileSection::Step],
@@ -148,7 +147,6 @@ pub(super) fn alias_sentences() -> impl Iterator<Item = &'static Sentence> {
     ALIAS_SENTENCES.iter().map(|(_, alias)| alias)
 }
 
-/// Returns the sentence patterns without those of the alias table.
 pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
     let written = heading::SENTENCES.iter().chain(step_actions::sentences());
     let written = written.chain(expectations::SENTENCES);

@@ -35,7 +35,7 @@ pub(super) struct Campaign<'a> {
     pub(super) role: CampaignRole,
     generator: ScenarioGenerator,
     pub(super) tally: CampaignStats,
-    /// The failures whose cause is not marked as known.
+    /// The new failures: those whose cause matches no scenario marked `known to fail`.
     pub(super) found: Vec<FuzzFailure>,
     /// The scenario text of each failure in `found`, by seed.
     pub(super) texts: BTreeMap<u64, String>,
@@ -48,13 +48,11 @@ pub(super) struct Campaign<'a> {
     /// The wall-clock time spent on all seeds, once they have finished.
     pub(super) took: Option<Duration>,
     pub(super) progress: Progress,
-    /// When the last progress line was logged.
     last_logged: Duration,
 }
 
-/// Whether a campaign runs seeds itself or merges the results of shards.
 pub(in crate::cli::commands) enum CampaignRole {
-    /// Runs seeds, and writes the result to `folder`. Under `ci`, `suite` adds the results of the scenario suite.
+    /// Runs seeds, and writes the result to `folder`. `suite` holds the scenario results of `scenarios ci`, if any.
     Shard {
         folder: PathBuf,
         suite: Option<SuiteResult>,
@@ -101,7 +99,7 @@ impl<'a> Campaign<'a> {
         self.options.shard.select(self.saved_failures.tasks())
     }
 
-    /// Handles the already available results in `first`, then runs `tasks` until all are done or time runs out.
+    /// Records the finished results in `first`, then runs `tasks` until all are done or the time limit is reached.
     pub(super) fn run(
         &mut self,
         first: Vec<TaskResult>,
@@ -230,7 +228,6 @@ impl<'a> Campaign<'a> {
         Ok(())
     }
 
-    /// Saves the scenario of a failed seed, and its HTML page if there is one.
     pub(super) fn write_scenario(
         &mut self,
         seed: u64,
@@ -245,7 +242,6 @@ impl<'a> Campaign<'a> {
         page.map_or(Ok(()), |page| self.write_page(seed, page))
     }
 
-    /// Saves the HTML page of a failed seed next to its scenario file.
     pub(super) fn write_page(&self, seed: u64, page: &str) -> Result<(), CommandError> {
         let (usual, file) =
             (failure::scenario_path(&self.options.out, seed), self.scenario_path(seed));

@@ -12,7 +12,7 @@ use crate::{
     scenario::Scenario,
 };
 
-/// The fraction of a mixed campaign's seeds that use the unscripted generator.
+/// The fraction of seeds that use the unscripted generator under `--generator mixed`.
 const UNSCRIPTED_FRACTION: f64 = 0.75;
 
 /// Generates a campaign's scenarios from seeds, in both the main process and the workers.

@@ -13,8 +13,8 @@ use crate::{
 };
 
 impl Campaign<'_> {
-    /// Runs every file marked `known to fail`, regardless of the shard, and records its cause. Returns a failure for
-    /// each of this shard's files that no longer fails.
+    /// Reruns all scenario files marked `known to fail`, including those of other shards, and records why they fail. If
+    /// a file of this shard no longer fails as expected, returns its run as a new failure.
     pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();
@@ -76,7 +76,7 @@ impl Campaign<'_> {
     }
 }
 
-/// Builds the failure reported when a file marked `known to fail` passes. Each such file is a separate cause.
+/// Turns the passing run of a file marked `known to fail` into a failure, with a cause that is unique to that file.
 fn fail_unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, but passes");

@@ -76,7 +76,7 @@ fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandE
 }
 
 impl Campaign<'_> {
-    /// Adds up the shards' results. A cause that is known in one shard counts as known in all.
+    /// Adds up the shards' results. If any shard lists a failure cause as known, it is known for the whole campaign.
     fn add_shard_results(&mut self, results: Vec<ShardResult>) {
         let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
         self.took = Some(Duration::from_millis(longest));

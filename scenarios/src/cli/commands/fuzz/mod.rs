@@ -39,7 +39,6 @@ pub(super) fn run_fuzz(options: &Fuzz) -> Result<Verdict, CommandError> {
         .to_command_result()
 }
 
-/// Runs a complete fuzzing campaign and writes its reports.
 pub(super) fn run_campaign(
     options: &Fuzz,
     role: CampaignRole,
@@ -88,7 +87,6 @@ fn filter_fault_kinds(
     Ok(all.into_iter().filter(selected).collect())
 }
 
-/// Returns the seeds that belong to this shard of the campaign.
 fn shard_seeds(options: &Fuzz) -> impl Iterator<Item = u64> + Send + use<> {
     let (index, of, first) = (options.shard.index, options.shard.of, options.seed);
     let last = options.seed_count().map_or(u64::MAX, |count| first.saturating_add(count - 1));

@@ -26,7 +26,7 @@ pub(in crate::cli::commands) struct CampaignOutcome {
     pub(in crate::cli::commands) stopped: Option<StopSignal>,
     pub(in crate::cli::commands) runs: u64,
     pub(in crate::cli::commands) found: Vec<FuzzFailure>,
-    /// Known causes and coverage, as Markdown.
+    /// The Markdown sections that list the known failure causes and the coverage.
     pub(in crate::cli::commands) notes: String,
 }
 
@@ -41,7 +41,6 @@ impl CampaignOutcome {
 }
 
 impl Campaign<'_> {
-    /// Writes the JUnit report with the results so far, if `--junit` is set.
     pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
         write_output_file("junit", path, &show::render_junit(&self.report_data()))

@@ -24,7 +24,6 @@ pub(super) struct SavedFailures {
     pub(super) known: Vec<KnownFailureFile>,
 }
 
-/// A saved scenario that is marked `known to fail`.
 pub(super) struct KnownFailureFile {
     pub(super) path: PathBuf,
     pub(super) note: String,

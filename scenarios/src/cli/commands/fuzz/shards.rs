@@ -8,7 +8,6 @@ use std::{
 
 use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
 
-/// A reason why a set of shard results does not form one complete campaign.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ShardError {
     #[error("failed to read {path}: {source}; check the path")]
@@ -130,7 +129,6 @@ impl ShardSet {
     }
 }
 
-/// Returns an error that reports shards `previous + 1..=last` of `count` as missing, or `None` if that range is empty.
 fn missing_shards_error(previous: u64, last: u64, count: u64) -> Option<ShardError> {
     match last - previous {
         0 => None,

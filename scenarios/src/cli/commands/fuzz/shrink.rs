@@ -21,7 +21,6 @@ use crate::{
     stop_signal,
 };
 
-/// The maximum number of smaller scenarios to try per failure.
 const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
 /// Shrinking skips the remaining causes when less than this is left of `--shrink-total`.
@@ -57,7 +56,6 @@ impl Campaign<'_> {
         Ok(())
     }
 
-    /// Shrinks one failure for at most `time`, and saves the smaller scenario.
     fn shrink_and_save(
         &mut self,
         found: FuzzFailure,

@@ -28,7 +28,6 @@ pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>
     arguments
 }
 
-/// Returns the worker arguments for a campaign, including its generator and output options.
 pub(super) fn campaign_worker_args(options: &Fuzz) -> Vec<String> {
     let mut arguments = worker_args(options.planted);
     arguments.extend(ScenarioGenerator::command_line_args(options));

@@ -1,6 +1,6 @@
 //! The checkpoint of a soak run: the totals and the failure that carry over to `--resume`.
 //!
-//! Invariant: a period counts towards the elapsed time only after the client history of that period has been checked.
+//! Invariant: the saved elapsed time includes only periods whose client history has already been checked.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Records the current episode of a soak run, so that it can be reported and replayed on a new cluster. Earlier
-//! episodes are discarded.
+//! Records the current episode (one round of changes and faults) of a soak run, so that it can be reported and replayed
+//! on a new cluster. Earlier episodes are discarded.
 
 use std::time::Duration;
 
@@ -64,7 +64,6 @@ impl CurrentEpisode {
     }
 }
 
-/// Returns the step that creates the cluster and waits for `count` members.
 pub(super) fn creation_step(count: u32) -> Step {
     let expect = |within| Instruction::Expect(Expectation::Members { count, within });
     let mut instructions = vec![CREATE.once()];

@@ -24,7 +24,6 @@ pub(super) struct SoakJournal {
 /// The name of the JSON-lines log shared by all soak runs in a directory.
 pub(in crate::cli::commands) const LOG_FILE: &str = "soak.jsonl";
 
-/// The name of the file that stores the progress of the latest soak run.
 const CHECKPOINT_FILE: &str = "reached.json";
 
 impl SoakJournal {
@@ -58,7 +57,6 @@ impl SoakJournal {
         }
     }
 
-    /// Loads the checkpoint of the latest soak run in this directory, if there is one.
     pub(super) fn load_checkpoint(&self) -> Result<Option<SoakCheckpoint>, CommandError> {
         let path = self.folder.join(CHECKPOINT_FILE);
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
@@ -80,7 +78,6 @@ impl SoakJournal {
         }
     }
 
-    /// Writes a file into the output directory and returns its path.
     pub(super) fn save_file(&self, name: &str, text: &str) -> Result<PathBuf, CommandError> {
         let path = self.folder.join(name);
         // On the simulation's thread, the random temporary file name would consume seeded randomness.

@@ -43,7 +43,6 @@ const NOT_FOUND_MESSAGE: &str = "not found; the metrics are at /metrics\n";
 pub(super) struct SoakMetrics(Arc<Mutex<(SoakCheckpoint, i64)>>);
 
 impl SoakMetrics {
-    /// Updates the exported totals and the size of the largest database.
     pub(super) fn update(&self, reached: &SoakCheckpoint, database: i64) {
         *self.0.lock() = (reached.clone(), database);
     }

@@ -76,7 +76,6 @@ pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
     reporter.finish(ran)
 }
 
-/// Prints and returns the verdict of a resumed soak run that has already finished or failed.
 fn report_already_finished(options: &cli::Soak, reached: SoakCheckpoint) -> Verdict {
     let (verdict, reason) = reached.failed.unzip();
     let verdict = verdict.unwrap_or(Verdict::Pass);

@@ -33,7 +33,7 @@ pub(super) struct SoakReporter<'a> {
     next: Duration,
     began: Duration,
     beginning: &'a Scenario,
-    /// The totals of the earlier processes that this soak run resumes.
+    /// The totals from before this process started, if it continues a soak run with `--resume`.
     before: SoakCheckpoint,
     reached: SoakCheckpoint,
     metrics: SoakMetrics,
@@ -274,7 +274,6 @@ impl<'a> SoakReporter<'a> {
         Ok(verdict)
     }
 
-    /// Saves the failed episode as a scenario and an HTML page, and returns a message with their paths.
     fn save_failed_episode(&self, ran: RunResult) -> Result<Vec<String>, CommandError> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();

@@ -126,8 +126,8 @@ impl CampaignResult<'_> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
-    /// Returns the problems that fail the campaign as a whole: an incomplete merge, no finished run, or missing planner
-    /// coverage. Failed runs and unreached situations are reported separately.
+    /// Returns the campaign-wide errors: an incomplete merge, no finished run, or missing planner coverage. Failed runs
+    /// and unreached fault coverage targets are reported separately.
     pub(in crate::cli::output) fn problems(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();
@@ -145,7 +145,6 @@ impl CampaignResult<'_> {
         problems
     }
 
-    /// Returns the summary counts that are printed after the verdict.
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
         let mut parts = vec![format!("{} of {} runs failed", tally.new_failures(), tally.runs)];

@@ -145,7 +145,8 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
     })
 }
 
-/// Renders one test case for the campaign and one per failure cause. Known causes are skipped cases.
+/// Renders a JUnit report with one test case for the campaign and one per failure cause. The test cases of known
+/// failures are marked as skipped.
 #[must_use]
 pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     let CampaignResult { known, wall, options, .. } = campaign;

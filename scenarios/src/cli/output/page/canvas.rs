@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::escape;
 
-/// Margins in pixels: lane names on the left, the last axis label on the right.
+/// The width in pixels that is reserved for the lane names, left of the chart.
 const LEFT_MARGIN: f64 = 200.0;
 const RIGHT_MARGIN: f64 = 24.0;
 
@@ -17,7 +17,7 @@ type Point = (f64, f64);
 /// An SVG drawing with a horizontal time axis. Lanes are added from top to bottom.
 pub(super) struct Canvas {
     shapes: String,
-    /// Lane names repeated on the right, for narrow windows that show only the end of the chart.
+    /// The position and text of each lane name's second copy, on the right. A narrow window shows only that side.
     names: Vec<(Point, String)>,
     /// The time at the left edge.
     from: Duration,
@@ -44,7 +44,6 @@ impl Canvas {
         LEFT_MARGIN + at.saturating_sub(self.from).as_secs_f64() * self.scale
     }
 
-    /// Returns the x coordinate of the end of the time axis.
     pub(super) fn right_edge(&self) -> f64 {
         self.width - RIGHT_MARGIN
     }
@@ -95,7 +94,6 @@ impl Canvas {
         self.names.push(((self.right_edge() + 8.0, y), text.to_owned()));
     }
 
-    /// Returns the finished SVG, `height` pixels high.
     pub(super) fn finish(mut self, height: f64) -> String {
         for (end, name) in std::mem::take(&mut self.names) {
             self.draw_text(end, &name, "class=\"narrow\"");

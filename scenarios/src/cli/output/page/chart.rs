@@ -25,7 +25,6 @@ use crate::{
 const LANE_HEIGHT: f64 = 20.0;
 const LANE_GAP: f64 = 16.0;
 
-/// The maximum number of characters of a failure reason shown in the chart.
 const MAX_REASON_CHARS: usize = 150;
 
 pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> String {
@@ -110,7 +109,7 @@ impl ChartBuilder<'_> {
         self.y += LANE_GAP;
     }
 
-    /// Draws how many more voters may fail. Below zero, quorum is lost.
+    /// Draws the number of voters that could still fail without losing quorum. It is negative once quorum is lost.
     fn draw_quorum_margin(&mut self) {
         const PIXELS_PER_VOTER: f64 = 12.0;
         let zero = self.y + 3.0 * PIXELS_PER_VOTER;

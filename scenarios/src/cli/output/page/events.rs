@@ -6,13 +6,11 @@ use std::collections::BTreeMap;
 use super::{escape, format_seconds};
 use crate::report::{Report, StepReport, TimelineEntry, TimelineKind};
 
-/// The maximum number of events shown expanded per step.
 const MAX_EXPANDED_EVENTS: usize = 40;
 
 /// The number of events before the first violation that are shown at the top of the page.
 const EVENTS_BEFORE_VIOLATION: usize = 8;
 
-/// The minimum number of occurrences for an event to be summarized as repeated.
 const MIN_REPEATS_TO_SUMMARIZE: usize = 10;
 
 pub(super) fn render_list(report: &Report) -> String {
@@ -51,7 +49,6 @@ pub(super) fn render_events_before_violation(report: &Report) -> String {
     format!("<h2>Just before the violation</h2>\n{}", render_table(&last))
 }
 
-/// Writes a count for each event that occurred at least `MIN_REPEATS_TO_SUMMARIZE` times.
 fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for entry in steps.iter().flat_map(|step| &step.timeline) {

@@ -20,7 +20,7 @@ use crate::{
 };
 use run_log::RunLog;
 
-/// The length of the detail chart at the end of a run. Two minutes fit on one screen.
+/// How much of the run the zoomed-in chart shows. Two minutes fit on one screen.
 const DETAIL_CHART_SPAN: Duration = Duration::from_secs(120);
 
 #[must_use]
@@ -81,8 +81,8 @@ fn truncate_at_violation(report: &Report) -> Option<Report> {
     Some(early)
 }
 
-/// Renders a detail chart, then a chart of the whole run. The detail chart shows the last minutes of `early`, the
-/// report truncated at the first violation, or of `report` if `early` is `None`.
+/// Renders a zoomed-in chart, then a chart of the whole run. `early` is the report up to the first violation, if any.
+/// The zoomed-in chart shows the last minutes of `early`, or else of `report`.
 fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> String {
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match early {

@@ -3,7 +3,6 @@
 use super::{escape, format_seconds, run_log::RunLog};
 use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
 
-/// The number of most recent writes that are shown expanded.
 const MAX_EXPANDED_WRITES: usize = 15;
 
 /// Returns a snapshot's write calls with their counts. Skips Leases and Events, which do not change the cluster.
@@ -12,10 +11,10 @@ pub(super) fn cluster_writes(snapshot: &ClusterSnapshot) -> impl Iterator<Item =
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
 
-/// Returns the planner rule that caused a call, or `None` if no plan was captured.
+/// Returns the planner rule that caused a write call, or `None` if the operator logged no plan.
 ///
-/// A call that carries out an action belongs to that action's rule. Any other write, such as a status update, is listed
-/// with the rules that the operator followed since the previous observation.
+/// If the call executes a planner action, this is the rule that chose the action. For other writes, such as status
+/// updates, it returns all rules that were active since the previous observation.
 pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.causing_call(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
@@ -35,7 +34,7 @@ fn join_names(names: impl Iterator<Item = String>) -> Option<String> {
     (!names.is_empty()).then(|| names.join("; "))
 }
 
-/// Renders the table of writes. It is empty if no plan was captured, as with an operator in another process.
+/// Renders the table of writes. It is empty if no plans were logged, as when the operator is a separate process.
 pub(super) fn render_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in log.snapshots() {
