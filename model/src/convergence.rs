@@ -13,8 +13,8 @@ use crate::{
     safety::BrokenRule,
     steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
     world::{
-        Claim, Data, File, OrdinalObjects, MemberState, Pod, RemainingBudget, Role, StatefulSetState,
-        Template, Published, RecordedMember, World, ordinals,
+        Claim, Data, File, MemberState, OrdinalObjects, Pod, Published, RecordedMember,
+        RemainingBudget, Role, StatefulSetState, Template, World, ordinals,
     },
 };
 
@@ -122,8 +122,12 @@ fn next_step(
         Some((Step::Pass(pass), run_pass(world, pass, decisions)?))
     };
     let next_enabled = match schedule {
-        StepPriority::World => next_environment_step(world).or_else(|| reconcile(StateAge::Settled)),
-        StepPriority::Operator => reconcile(StateAge::Settled).or_else(|| next_environment_step(world)),
+        StepPriority::World => {
+            next_environment_step(world).or_else(|| reconcile(StateAge::Settled))
+        }
+        StepPriority::Operator => {
+            reconcile(StateAge::Settled).or_else(|| next_environment_step(world))
+        }
     };
     // Timeouts expire only when no other step is enabled.
     next_enabled.or_else(|| reconcile(StateAge::Old))
@@ -154,7 +158,11 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
             && world.kube.set == Some(set)
             && ordinals().all(|slot| {
                 let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
-                if slot < size { is_healthy_voter(member, seen) } else { is_ordinal_unused(member, seen) }
+                if slot < size {
+                    is_healthy_voter(member, seen)
+                } else {
+                    is_ordinal_unused(member, seen)
+                }
             })
     };
     matches_spec && decisions.decision_for(&view).settled

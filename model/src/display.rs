@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use crate::world::{Claim, Data, File, Pod, Role, Template, Published, Volume, RecordedMember, World, ordinals};
+use crate::world::{
+    Claim, Data, File, Pod, Published, RecordedMember, Role, Template, Volume, World, ordinals,
+};
 
 impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -9,8 +9,8 @@ use crate::{
     quorum::quorum,
     safety::BrokenRule,
     world::{
-        Claim, Data, File, OrdinalObjects, MemberState, MembershipChange, Pod, Role, Template, Published,
-        Volume, RecordedMember, World, ordinal_to_u8, ordinals,
+        Claim, Data, File, MemberState, MembershipChange, OrdinalObjects, Pod, Published,
+        RecordedMember, Role, Template, Volume, World, ordinal_to_u8, ordinals,
     },
 };
 
@@ -66,7 +66,8 @@ impl World {
         }
         for slot in initial().collect::<Vec<_>>() {
             let data = if self.is_running(slot) { Data::Here } else { Data::Never };
-            self.members[slot] = MemberState { role: Role::Voter, published: Published::Name, data };
+            self.members[slot] =
+                MemberState { role: Role::Voter, published: Published::Name, data };
         }
         self.formed = true;
     }
@@ -140,8 +141,10 @@ impl World {
     /// Starts the container of a pod that is not running. Returns `None` if the state does not change.
     pub fn start_container(&self, slot: usize) -> Option<Result<Self, BrokenRule>> {
         let seen = self.kube.slots[slot];
-        let waits =
-            matches!(seen.pod, Pod::Pending | Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig);
+        let waits = matches!(
+            seen.pod,
+            Pod::Pending | Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig
+        );
         let mountable =
             seen.claim == Claim::Bound || (seen.claim == Claim::Going && seen.pod != Pod::Pending);
         if !waits || !mountable || seen.template == Template::Bad {

@@ -3,9 +3,9 @@
 //! Invariants: packing is lossless, so two states are equal exactly when their packed forms are.
 
 use crate::world::{
-    Claim, Data, File, OrdinalObjects, KubeState, MAX_MEMBERS, MemberState, MembershipChange, Pod,
-    RemainingBudget, Role, StaleCache, StatefulSetState, StatusRecord, Template, Published, Volume,
-    RecordedMember, World, ordinals,
+    Claim, Data, File, KubeState, MAX_MEMBERS, MemberState, MembershipChange, OrdinalObjects, Pod,
+    Published, RecordedMember, RemainingBudget, Role, StaleCache, StatefulSetState, StatusRecord,
+    Template, Volume, World, ordinals,
 };
 
 /// A bit-packed [`World`]: one word per ordinal and one for the cluster-wide state.

@@ -10,8 +10,8 @@ use crate::{
     operator_view::{OperatorView, StateAge},
     safety::{self, BrokenRule},
     world::{
-        Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Role, StatefulSetState,
-        StatusRecord, Template, Published, Volume, RecordedMember, World, ordinal_to_u8, ordinals,
+        Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Published, RecordedMember,
+        Role, StatefulSetState, StatusRecord, Template, Volume, World, ordinal_to_u8, ordinals,
     },
 };
 
@@ -110,10 +110,15 @@ fn seed_cluster(world: &mut World, members: u8) {
         return;
     }
     for slot in 0..usize::from(members) {
-        world.members[slot] = MemberState { role: Role::Voter, published: Published::Name, data: Data::Here };
+        world.members[slot] =
+            MemberState { role: Role::Voter, published: Published::Name, data: Data::Here };
         let seen = &mut world.kube.slots[slot];
         seen.claim = Claim::Bound;
-        seen.record = StatusRecord { member_ref: RecordedMember::Present, learner: false, volume: Volume::Same };
+        seen.record = StatusRecord {
+            member_ref: RecordedMember::Present,
+            learner: false,
+            volume: Volume::Same,
+        };
         if let Some(cache) = &mut world.cache {
             cache.same_claim[slot] = false;
         }
@@ -210,8 +215,14 @@ fn write_status(before: &World, after: &mut World, decision: &Decision) {
         let left = decision.act.is_some_and(
             |act| matches!(act, ModelAction::Remove(other, _) if other == ordinal_to_u8(slot)),
         ) && before.members[slot] != after.members[slot];
-        if record.member_ref == RecordedMember::Earlier || (record.member_ref == RecordedMember::Present && left) {
-            record = StatusRecord { member_ref: RecordedMember::Earlier, volume: Volume::None, ..record };
+        if record.member_ref == RecordedMember::Earlier
+            || (record.member_ref == RecordedMember::Present && left)
+        {
+            record = StatusRecord {
+                member_ref: RecordedMember::Earlier,
+                volume: Volume::None,
+                ..record
+            };
         }
         if record.volume == Volume::Same && !after.is_same_claim(slot) {
             record.volume = Volume::Other;

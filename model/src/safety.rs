@@ -207,7 +207,7 @@ mod tests {
     use operator::plan::DataLoss;
 
     use super::*;
-    use crate::world::{MemberState, Pod, RemainingBudget, StatefulSetState, Template, Published};
+    use crate::world::{MemberState, Pod, Published, RemainingBudget, StatefulSetState, Template};
 
     fn running_cluster(voters: u8) -> World {
         let left = RemainingBudget { edits: 0, faults: 0 };

@@ -216,7 +216,9 @@ fn write_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
             write!(f, ", and the API server rejects every write except the status")
         }
         PassOutcome::CrashAfterApply => write!(f, ", writes objects and crashes before it acts"),
-        PassOutcome::CrashBeforeStatus => write!(f, ", acts and crashes before it writes the status"),
+        PassOutcome::CrashBeforeStatus => {
+            write!(f, ", acts and crashes before it writes the status")
+        }
         PassOutcome::Late => write!(f, ", and gets an error for a change that etcd commits later"),
     }
 }

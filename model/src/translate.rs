@@ -20,8 +20,8 @@ use operator::{
 use crate::{
     operator_view::{NOW, OperatorView},
     world::{
-        Claim, File, MAX_MEMBERS, MemberState, Pod, Role, StatusRecord, Template, Published, Volume,
-        RecordedMember, ordinal_to_u8, ordinals,
+        Claim, File, MAX_MEMBERS, MemberState, Pod, Published, RecordedMember, Role, StatusRecord,
+        Template, Volume, ordinal_to_u8, ordinals,
     },
 };
 

@@ -210,11 +210,13 @@ pub(crate) fn ordinal_to_u8(slot: usize) -> u8 {
 }
 
 impl StatusRecord {
-    pub const NONE: Self = Self { member_ref: RecordedMember::Nobody, learner: false, volume: Volume::None };
+    pub const NONE: Self =
+        Self { member_ref: RecordedMember::Nobody, learner: false, volume: Volume::None };
 }
 
 impl MemberState {
-    pub const NONE: Self = Self { role: Role::None, published: Published::Nothing, data: Data::Never };
+    pub const NONE: Self =
+        Self { role: Role::None, published: Published::Nothing, data: Data::Never };
 }
 
 impl World {

@@ -139,7 +139,9 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
         proxy::proxy_from_env(scheme, host, server.port_u16(), |name| env::var(name).ok())
     });
     config.proxy_url = match selected {
-        Some(url) => Some(proxy::normalize_proxy_url(&url)?.parse().map_err(|_| proxy::InvalidProxy)?),
+        Some(url) => {
+            Some(proxy::normalize_proxy_url(&url)?.parse().map_err(|_| proxy::InvalidProxy)?)
+        }
         None => None,
     };
     Ok(())

@@ -21,8 +21,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// # Errors
 /// Fails if no section matches. The error lists the known names.
 pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
-    let found =
-        runbook_sections().find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(name)));
+    let found = runbook_sections()
+        .find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {
         let mut all: Vec<&str> = runbook_sections().flat_map(section_keywords).collect();
         all.sort_unstable();

@@ -229,7 +229,7 @@ mod tests {
     use super::*;
     use crate::agent::{
         ClusterPath,
-        fixtures::{HISTORY, time_at_hour, manifest, memory_store, parse_job},
+        fixtures::{HISTORY, manifest, memory_store, parse_job, time_at_hour},
     };
 
     /// Returns the manifest of a backup that was requested at `hour`.

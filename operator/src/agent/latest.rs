@@ -125,7 +125,7 @@ fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Opti
 mod tests {
     use super::*;
     use crate::agent::{
-        fixtures::{HISTORY, time_at_hour, cluster_dir, manifest, memory_store, put},
+        fixtures::{HISTORY, cluster_dir, manifest, memory_store, put, time_at_hour},
         log::LogSpan,
         protocol::RestoredState,
     };
@@ -148,7 +148,8 @@ mod tests {
         for object in objects {
             match *object {
                 Backup(hour, revision) | Manifest(hour, revision) => {
-                    let manifest = manifest(&format!("b{hour}"), time_at_hour(hour), revision, history);
+                    let manifest =
+                        manifest(&format!("b{hour}"), time_at_hour(hour), revision, history);
                     let stem = format!("20261220T{hour:02}0000Z-{revision}-b");
                     put(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
                     if matches!(object, Backup(..)) {
@@ -181,7 +182,8 @@ mod tests {
             (vec![Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)], 32, 4),
             (vec![Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)], 15, 3),
         ] {
-            let state = RestoredState { revision, time: Some(time_at_hour(hour)), skipped: Vec::new() };
+            let state =
+                RestoredState { revision, time: Some(time_at_hour(hour)), skipped: Vec::new() };
             assert_eq!(latest_state(&objects).await, Ok(state));
         }
     }

@@ -190,7 +190,7 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
 mod tests {
     use super::{super::log::LogSpan, *};
     use crate::agent::fixtures::{
-        HISTORY, time_at_hour, cluster_dir, manifest, memory_store, parse_job, put,
+        HISTORY, cluster_dir, manifest, memory_store, parse_job, put, time_at_hour,
     };
 
     #[test]
@@ -212,7 +212,8 @@ mod tests {
     async fn backup_is_kept_for_the_log_only_after_a_gap() {
         let store = memory_store();
         for (hour, revision) in [(1, 10_i64), (2, 20), (3, 30), (4, 40), (5, 50)] {
-            let mut manifest = manifest(&revision.to_string(), time_at_hour(hour), revision, HISTORY);
+            let mut manifest =
+                manifest(&revision.to_string(), time_at_hour(hour), revision, HISTORY);
             manifest["scheduled"] = true.into();
             let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
             put(&store, &file, manifest).await;

@@ -72,7 +72,8 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
         if !retained.contains(&"type") {
             spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
-            let fields = fields.filter(|(name, _)| !FIELDS_WITH_CRD_DEFAULTS.contains(&name.as_str()));
+            let fields =
+                fields.filter(|(name, _)| !FIELDS_WITH_CRD_DEFAULTS.contains(&name.as_str()));
             fields.for_each(|(_, field)| strip_defaults(field));
         }
         if scales {

@@ -66,7 +66,10 @@ pub fn backed_up_condition(
     }
 }
 
-fn with_drill_warning(backups: &BackupsView, (holds, reason, mut message): BackedUpCondition) -> BackedUpCondition {
+fn with_drill_warning(
+    backups: &BackupsView,
+    (holds, reason, mut message): BackedUpCondition,
+) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
         message = format!("{message}; warning from the last restore drill: {warning}");

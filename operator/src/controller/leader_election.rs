@@ -215,7 +215,9 @@ impl LeaderElector {
     ) -> Result<Option<Object>, LeaseRequestError> {
         let found =
             self.timed_request(timings.request, self.api.get_opt(&self.config.name)).await?;
-        let Some(mut object) = found else { return ignore_conflict(self.create_lease(timings).await) };
+        let Some(mut object) = found else {
+            return ignore_conflict(self.create_lease(timings).await);
+        };
         let spec = object.spec.get_or_insert_default();
         let holder = spec.holder_identity.clone().filter(|it| !it.is_empty());
         let ours = holder.as_ref() == Some(&self.config.identity);
@@ -390,7 +392,8 @@ mod tests {
         let config = LeaderElectionConfig { namespace, name, identity };
         let elector = LeaderElector::new(&backend, config, Metrics::default());
         let (until, _) = watch::channel(Instant::now() + RENEW_TIMEOUT);
-        let mut held = HeldLease { object: Object::default(), timings: DEFAULT_LEASE_TIMINGS, until };
+        let mut held =
+            HeldLease { object: Object::default(), timings: DEFAULT_LEASE_TIMINGS, until };
         assert!(matches!(elector.renew(&mut held).await, Err(LeadershipLost::NotRenewed { .. })));
         assert!((2..=20).contains(&REQUESTS.load(Ordering::Relaxed)), "{REQUESTS:?}");
     }

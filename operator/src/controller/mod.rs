@@ -179,7 +179,11 @@ pub async fn run(
 
 /// Erases the future's type, so that the controller is compiled here once, and not again in each calling crate.
 #[inline(never)]
-fn run_boxed(backend: Backend, options: Options, shutdown: ShutdownFuture) -> BoxFuture<'static, ()> {
+fn run_boxed(
+    backend: Backend,
+    options: Options,
+    shutdown: ShutdownFuture,
+) -> BoxFuture<'static, ()> {
     Box::pin(run_until_shutdown(backend, options, shutdown))
 }
 

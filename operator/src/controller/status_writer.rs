@@ -8,7 +8,7 @@
 use super::{
     ReconcileFailed, events,
     reconcile_state::ReconcileRound,
-    status_patch::{fit_to_installed_crd, apply_status},
+    status_patch::{apply_status, fit_to_installed_crd},
 };
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 

@@ -16,7 +16,7 @@ use tokio::{
 
 use super::{
     ReconcileContext, events,
-    status_patch::{fit_to_installed_crd, apply_status_at_version},
+    status_patch::{apply_status_at_version, fit_to_installed_crd},
 };
 use crate::{
     api::EtcdCluster,

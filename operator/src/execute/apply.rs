@@ -392,7 +392,8 @@ impl Executor<'_> {
                 claim: claim.metadata.uid.clone()?,
                 version: member.version.clone()?,
                 // An older CRD prunes `status.tls`.
-                over_tls: over_tls.unwrap_or_else(|| self.desired.tls.is_some() && has_peer_tls(claim)),
+                over_tls: over_tls
+                    .unwrap_or_else(|| self.desired.tls.is_some() && has_peer_tls(claim)),
             };
             Some(data.to_string())
         };
@@ -475,7 +476,10 @@ impl Executor<'_> {
         Ok(false)
     }
 
-    async fn are_spec_and_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+    async fn are_spec_and_config_current(
+        &self,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
         Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
     }
 

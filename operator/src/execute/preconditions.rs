@@ -264,8 +264,10 @@ impl Executor<'_> {
         };
         let labels = identity.labels();
         if labels.iter().all(|(key, value)| claim.labels().get(key) == Some(value)) {
-            let was_observed =
-                observed.claims.get(&ordinal).is_some_and(|it| is_same_undeleted_pvc(&claim, &it.uid));
+            let was_observed = observed
+                .claims
+                .get(&ordinal)
+                .is_some_and(|it| is_same_undeleted_pvc(&claim, &it.uid));
             return Ok(was_observed && claim.spec.is_none_or(|spec| spec.volume_name.is_none()));
         }
         let patch = Patch::Merge(serde_json::json!({"metadata": {"labels": labels}}));

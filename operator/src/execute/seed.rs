@@ -13,8 +13,8 @@ use crate::{
         FIELD_MANAGER,
         pod::resync_patch,
         seed_pod::{
-            INITIAL_SPEC_ANNOTATION, InitialCluster, initial_spec_value, initial_size_limit_patch, seed_pod,
-            seed_pod_name,
+            INITIAL_SPEC_ANNOTATION, InitialCluster, initial_size_limit_patch, initial_spec_value,
+            seed_pod, seed_pod_name,
         },
         stateful_set::owned_claim,
     },
@@ -50,7 +50,8 @@ impl Executor<'_> {
             }
             SeedStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
-                let change = initial_size_limit_patch(self.desired, &claim.uid, &claim.revision, *members);
+                let change =
+                    initial_size_limit_patch(self.desired, &claim.uid, &claim.revision, *members);
                 self.patch_claim(0, change).await.map(drop)
             }
             SeedStep::Delete { pods, how } => {

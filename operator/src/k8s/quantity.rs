@@ -30,8 +30,9 @@ const MAX_EXPONENT: u32 = 18;
 #[must_use]
 pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
     let text = quantity.0.as_str();
-    let (number, scale) =
-        SUFFIX_MULTIPLIERS.iter().find_map(|(suffix, scale)| Some((text.strip_suffix(suffix)?, *scale)))?;
+    let (number, scale) = SUFFIX_MULTIPLIERS
+        .iter()
+        .find_map(|(suffix, scale)| Some((text.strip_suffix(suffix)?, *scale)))?;
     let (number, exponent) = match number.split_once(['e', 'E']) {
         Some((number, exponent)) if number.len() + exponent.len() + 1 == text.len() => {
             (number, exponent.parse::<i32>().ok()?)

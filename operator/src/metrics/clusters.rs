@@ -280,7 +280,11 @@ impl Collector for ClusterCollector {
             "Requested number of members",
             &samples_if_observed(|gauges| single_sample(f64::from(gauges.desired_size))),
         )?;
-        family("cluster_members", "Members by role and health", &samples_if_observed(member_samples))?;
+        family(
+            "cluster_members",
+            "Members by role and health",
+            &samples_if_observed(member_samples),
+        )?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",
@@ -321,7 +325,9 @@ fn optional_sample(value: Option<i64>) -> Samples {
     value.map_or_else(Vec::new, |value| single_sample(value as f64))
 }
 
-fn samples_if_observed(values: impl Fn(&ClusterGauges) -> Samples) -> impl Fn(&ClusterSeries) -> Samples {
+fn samples_if_observed(
+    values: impl Fn(&ClusterGauges) -> Samples,
+) -> impl Fn(&ClusterSeries) -> Samples {
     move |series| series.gauges.as_ref().map(&values).unwrap_or_default()
 }
 

@@ -13,7 +13,7 @@ use super::{
     ConnectionPool, Observed,
     connections::parse_endpoint,
     parse_member_id,
-    status_request::{STATUS_TIMEOUT, MIN_UNHEALTHY_TIMEOUT, StatusError},
+    status_request::{MIN_UNHEALTHY_TIMEOUT, STATUS_TIMEOUT, StatusError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},

@@ -200,7 +200,11 @@ fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
 }
 
 /// Returns the names of seed pods that are missing although the operator has had time to create them.
-fn missing_seed_pods(identity: &ClusterIdentity, observed: &Observed, now: Timestamp) -> Vec<String> {
+fn missing_seed_pods(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    now: Timestamp,
+) -> Vec<String> {
     let missing = observed.claims.iter().filter(|(ordinal, claim)| {
         let had_time =
             claim.created.is_some_and(|it| now.duration_since(it) >= POD_CREATION_TIMEOUT);

@@ -11,7 +11,7 @@ use super::{
     ConnectionPool, JoinTarget, Membership, Observed, PodView,
     corruption::check_corruption,
     external_members, foreign_cluster, seeds,
-    status_request::{STATUS_TIMEOUT, MIN_UNHEALTHY_TIMEOUT, StatusError},
+    status_request::{MIN_UNHEALTHY_TIMEOUT, STATUS_TIMEOUT, StatusError},
 };
 use crate::{
     agent::protocol::SAVED_REVISION_METRIC,

@@ -61,7 +61,9 @@ pub use backups::{
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
-    restores::{OUTAGE_PREFIX, before_restore_annotation, first_member_data_dir, has_restore_started},
+    restores::{
+        OUTAGE_PREFIX, before_restore_annotation, first_member_data_dir, has_restore_started,
+    },
 };
 pub(crate) use caches::fetch_uncached_objects;
 pub use caches::{CachesClosed, CachesSynced, ClusterObjects, Stores};

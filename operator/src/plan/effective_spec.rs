@@ -34,8 +34,9 @@ pub(crate) enum EffectiveSpec {
 
 pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
     let is_outside_window = maintenance::is_outside_window(desired, now);
-    let held = running_release(desired, observed)
-        .filter(|running| is_outside_window || awaits_upgrade_backup(desired, observed, running.version));
+    let held = running_release(desired, observed).filter(|running| {
+        is_outside_window || awaits_upgrade_backup(desired, observed, running.version)
+    });
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
     let waits = is_outside_window || held.is_some();
     if waits && is_applied && !needs_repair(desired, observed, now) {

@@ -228,7 +228,8 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::with_first_start_reason(plan, desired, observed).with_rule(names::RECOVER);
+        return bootstrap::with_first_start_reason(plan, desired, observed)
+            .with_rule(names::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)

@@ -48,7 +48,9 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "spare members the back-off of their container",
-        |cluster, now| to_outcome(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now)),
+        |cluster, now| {
+            to_outcome(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now))
+        },
         Some(crash_backoff::skip_backoff),
     ),
     (

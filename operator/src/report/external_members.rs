@@ -47,7 +47,11 @@ fn is_managed(desired: &Desired, member: &Member) -> bool {
 
 /// Computes `status.guest`. It is true if the cluster has external members, and the managed members either joined them
 /// through `spec.bootstrap.join` or have all left.
-pub(super) fn has_joined_external_cluster(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
+pub(super) fn has_joined_external_cluster(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> bool {
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || cluster_being_joined(observed, plan).is_some();
     };

@@ -113,7 +113,11 @@ fn pod_selector(identity: &ClusterIdentity) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-fn recovery_only_status(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
+fn recovery_only_status(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> EtcdClusterStatus {
     let previous = &observed.status;
     let recoveries =
         recovery_count(desired, previous, observed.membership.members().unwrap_or_default());

@@ -147,7 +147,8 @@ pub(super) fn remove_unset_fields(spec: &mut Value) {
                     || *value == ""
                     || (is_zero && FIELDS_UNSET_WHEN_ZERO.contains(&name.as_str())))
             });
-            let nested = fields.iter_mut().filter(|(name, _)| !LABEL_MAP_FIELDS.contains(&name.as_str()));
+            let nested =
+                fields.iter_mut().filter(|(name, _)| !LABEL_MAP_FIELDS.contains(&name.as_str()));
             nested.for_each(|(_, value)| remove_unset_fields(value));
         }
         Value::Array(items) => items.iter_mut().for_each(remove_unset_fields),

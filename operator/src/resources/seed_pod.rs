@@ -51,7 +51,12 @@ pub(crate) fn initial_spec_value(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
-pub(crate) fn initial_size_limit_patch(desired: &Desired, uid: &str, version: &str, members: u32) -> Value {
+pub(crate) fn initial_size_limit_patch(
+    desired: &Desired,
+    uid: &str,
+    version: &str,
+    members: u32,
+) -> Value {
     let limit = format!("{members}/{}", initial_spec_value(desired));
     annotation_patch(uid, version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
 }
@@ -148,7 +153,9 @@ fn isolate_container(etcd: &mut Value, arguments: Vec<String>) {
     // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
         variables.retain(|it| UNREACHABLE_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
-        variables.extend(UNREACHABLE_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})));
+        variables.extend(
+            UNREACHABLE_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})),
+        );
     }
     // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a
     // configuration file.

@@ -354,7 +354,9 @@ fn render_secret<const N: usize>(
     more: [(&str, String); N],
 ) -> Value {
     let pairs = pairs.iter().flat_map(|(name, pair)| {
-        key_pair_entry_names(name).into_iter().zip([&pair.certificate, &pair.key].map(String::clone))
+        key_pair_entry_names(name)
+            .into_iter()
+            .zip([&pair.certificate, &pair.key].map(String::clone))
     });
     let data = pairs.chain(more.map(|(key, text)| (key.to_owned(), text)));
     let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));

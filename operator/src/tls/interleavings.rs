@@ -117,7 +117,9 @@ impl RotationModel {
     fn apply_event(&mut self, event: &RotationEvent) {
         match event {
             RotationEvent::Reconcile => self.reconcile(),
-            RotationEvent::Seconds(seconds) => self.advance_time(SignedDuration::from_secs(*seconds)),
+            RotationEvent::Seconds(seconds) => {
+                self.advance_time(SignedDuration::from_secs(*seconds))
+            }
             RotationEvent::Restart(member) => self.lists[*member] = self.latest_generation(),
             RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_generation(),
             RotationEvent::ReplaceCa => {

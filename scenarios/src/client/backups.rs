@@ -147,7 +147,8 @@ impl User {
         let Some(backup) = self.last_backup.lock().clone() else {
             return Ok(Some("no backup was requested".to_owned()));
         };
-        let found = self.api(ETCD_BACKUPS).get(&backup.name).await.context("read the EtcdBackup")?;
+        let found =
+            self.api(ETCD_BACKUPS).get(&backup.name).await.context("read the EtcdBackup")?;
         let status = &found.data["status"];
         let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
         let (phase, message) = (text("phase"), text("message"));

@@ -40,8 +40,9 @@ pub(super) async fn collect_logs(
                 let namespace = pod.namespace().unwrap_or_default();
                 let pods: Api<Pod> = Api::namespaced(session.backend.kube.clone(), &namespace);
                 let log = fetch_log(&pods, &pod.name_any(), None, false).await;
-                let relevant =
-                    log.lines().filter(|line| is_cluster_or_global_line(line, &session.namespace, name));
+                let relevant = log
+                    .lines()
+                    .filter(|line| is_cluster_or_global_line(line, &session.namespace, name));
                 let relevant: String = relevant.map(|line| format!("{line}\n")).collect();
                 parts.push((format!("log of the operator, {}", pod.name_any()), relevant));
             }

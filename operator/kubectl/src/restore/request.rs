@@ -137,8 +137,10 @@ impl RestoreRequest<'_> {
     async fn await_verdict(&mut self, progress: &mut impl FnMut(&str)) -> Result<(), RequestError> {
         let mut last_message = String::new();
         loop {
-            let cluster =
-                self.next_cluster_update().await.map_err(|cause| self.still_requested_error(cause))?;
+            let cluster = self
+                .next_cluster_update()
+                .await
+                .map_err(|cause| self.still_requested_error(cause))?;
             let cluster = cluster.ok_or(RequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);

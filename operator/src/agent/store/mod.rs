@@ -255,7 +255,11 @@ fn with_server_side_encryption(
     })
 }
 
-async fn open_gcs_store(store: &GcsStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
+async fn open_gcs_store(
+    store: &GcsStore,
+    context: &AgentContext,
+    retry: RetryConfig,
+) -> OpenResult {
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(store.bucket.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))
@@ -282,7 +286,11 @@ async fn open_gcs_store(store: &GcsStore, context: &AgentContext, retry: RetryCo
     Ok(Arc::new(built.build().map_err(StoreError::Unusable)?))
 }
 
-async fn open_azure_store(store: &AzureStore, context: &AgentContext, retry: RetryConfig) -> OpenResult {
+async fn open_azure_store(
+    store: &AzureStore,
+    context: &AgentContext,
+    retry: RetryConfig,
+) -> OpenResult {
     let mut builder = MicrosoftAzureBuilder::new()
         .with_container_name(store.container.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))

@@ -97,7 +97,10 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
              a restore, the old data is in the EtcdBackup with the annotation \
              etcd.etcd.io/before-restore, if there is one"
         );
-        return failed_backup_step(seen, status.with_wait_reason(BackupWaitReason::NotStarted, why));
+        return failed_backup_step(
+            seen,
+            status.with_wait_reason(BackupWaitReason::NotStarted, why),
+        );
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     match pod.map(|pod| &pod.state) {

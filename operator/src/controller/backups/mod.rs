@@ -124,7 +124,11 @@ where
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the controller requires this signature")]
-fn requeue_after_error(backup: Arc<EtcdBackup>, failed: &BackupError, _: Arc<BackupContext>) -> Requeue {
+fn requeue_after_error(
+    backup: Arc<EtcdBackup>,
+    failed: &BackupError,
+    _: Arc<BackupContext>,
+) -> Requeue {
     let (namespace, backup, error) = (backup.namespace(), backup.name_any(), error_chain(failed));
     warn!(namespace, backup, error, "failed to reconcile EtcdBackup, retrying");
     Requeue::requeue(RETRY_DELAY)
@@ -214,7 +218,10 @@ impl BackupContext {
 
     /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads the backup from the API server, because
     /// the cache drops the cluster ID of finished backups.
-    async fn is_obsolete_after_restore(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupError> {
+    async fn is_obsolete_after_restore(
+        &self,
+        seen: &ObservedBackup<'_>,
+    ) -> Result<bool, BackupError> {
         let cached = seen.backup;
         let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
         if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
@@ -284,7 +291,11 @@ impl BackupContext {
 
     /// Whether the API server has a pod for `attempt`. The cache may not show a new pod yet, and treating such a pod as
     /// lost would start one attempt after another.
-    async fn pod_exists_in_api(&self, backup: &EtcdBackup, attempt: u32) -> Result<bool, BackupError> {
+    async fn pod_exists_in_api(
+        &self,
+        backup: &EtcdBackup,
+        attempt: u32,
+    ) -> Result<bool, BackupError> {
         let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
         let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the pod"))?;
@@ -336,7 +347,8 @@ impl BackupContext {
         let spare = self.keep_drill_backup_args(cluster, &identity).await?;
         let preflight =
             arguments::restore_preflight_args(backup, &self.api(&identity.namespace)).await;
-        let preflight = preflight.map_err(wrap_kube_error("read the backup that is to be restored"))?;
+        let preflight =
+            preflight.map_err(wrap_kube_error("read the backup that is to be restored"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {
@@ -440,7 +452,9 @@ impl BackupContext {
                 let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
                 Box::pin(self.write_backup_status(backup, &status)).await
             }
-            written => written.map(|_| true).map_err(wrap_kube_error("write the status of the backup")),
+            written => {
+                written.map(|_| true).map_err(wrap_kube_error("write the status of the backup"))
+            }
         }
     }
 

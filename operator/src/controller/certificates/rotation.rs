@@ -32,7 +32,10 @@ impl CertificateReconciler<'_> {
     }
 
     /// Whether every member presents client and peer certificates that the CAs in `next` can verify.
-    async fn trusts_all_member_certificates(&self, next: &ActiveCertificates) -> Result<bool, TlsError> {
+    async fn trusts_all_member_certificates(
+        &self,
+        next: &ActiveCertificates,
+    ) -> Result<bool, TlsError> {
         let (server, names) = (&next.server.certificate, self.client_facing_names());
         let (cas, operator) = (&next.authorities, Some(&next.operator));
         let client = TlsClient::from_server_certificate(cas, operator, server, &names)?;

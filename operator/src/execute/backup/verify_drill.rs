@@ -76,8 +76,9 @@ impl Executor<'_> {
                 return Ok(HashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned()));
             }
             Err(CallFailed::Undecided(after)) => {
-                let why =
-                    format!("{DRILL_PASSED_MESSAGE}, but comparing its keys timed out after {after:?}");
+                let why = format!(
+                    "{DRILL_PASSED_MESSAGE}, but comparing its keys timed out after {after:?}"
+                );
                 return Ok(HashComparison::Unknown(why));
             }
             Err(refused @ CallFailed::Refused { code: Code::OutOfRange, .. }) => {

@@ -356,7 +356,8 @@ impl RestoreResolver<'_> {
         parsed: Result<ParsedRequest<'_>, String>,
         observed: &Observed,
         (since, now): (Timestamp, Timestamp),
-    ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError> {
+    ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError>
+    {
         let parsed = parsed?;
         let source = RestoreSource {
             replaces: Some(id.to_owned()),
@@ -417,7 +418,9 @@ impl RestoreResolver<'_> {
     async fn list_managed_backups(&self) -> Result<Vec<EtcdBackup>, RestoreSourceError> {
         let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
         let known = self.backup_api().list(&ListParams::default().labels(&label)).await;
-        Ok(known.map_err(|error| RestoreSourceError::from_api_error("list EtcdBackups", &error))?.items)
+        Ok(known
+            .map_err(|error| RestoreSourceError::from_api_error("list EtcdBackups", &error))?
+            .items)
     }
 
     async fn pre_restore_backup(
@@ -531,7 +534,9 @@ impl RestoreResolver<'_> {
         let clusters: Api<EtcdCluster> =
             Api::namespaced(self.kube.clone(), &self.desired.identity.namespace);
         let found = clusters.get_opt(name).await;
-        found.map_err(|it| RestoreSourceError::from_api_error(&format!("read EtcdCluster {name}"), &it))
+        found.map_err(|it| {
+            RestoreSourceError::from_api_error(&format!("read EtcdCluster {name}"), &it)
+        })
     }
 
     /// Resolves an EtcdBackup that lost its status, as in a copied namespace, by assuming that the store has it under

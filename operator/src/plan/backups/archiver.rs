@@ -57,7 +57,9 @@ pub(in crate::plan) fn archiver_task(
         Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
         Some(it) if made_from.is_some() && it.made_from.as_ref() != made_from => end(it),
         Some(it)
-            if it.outdated_since.is_some_and(|it| now.duration_since(it) >= OUTDATED_POD_MIN_AGE) =>
+            if it
+                .outdated_since
+                .is_some_and(|it| now.duration_since(it) >= OUTDATED_POD_MIN_AGE) =>
         {
             end(it)
         }

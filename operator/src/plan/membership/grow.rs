@@ -157,7 +157,11 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
 /// A learner that catches up from a snapshot serves only seven seconds later: the entry that publishes its URLs is
 /// inside the snapshot, so it times out and publishes again. From 3.6 on, this happens in every cluster with more than
 /// a hundred entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
-fn promote_unresponsive_learner(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> RuleOutcome {
+fn promote_unresponsive_learner(
+    cluster: &Cluster<'_>,
+    ordinal: u32,
+    member: &Member,
+) -> RuleOutcome {
     let is_alone = cluster.others.is_empty();
     let keeps_quorum = cluster.gate.check_unresponsive_promotion().is_ok();
     if is_alone && cluster.is_running(ordinal) && keeps_quorum {

@@ -117,7 +117,10 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     };
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
-        return Some(format!("it was blocked for {} minutes ({why})", BLOCKED_REQUEST_TIMEOUT.as_mins()));
+        return Some(format!(
+            "it was blocked for {} minutes ({why})",
+            BLOCKED_REQUEST_TIMEOUT.as_mins()
+        ));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT)
         .then(|| format!("it did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))

@@ -64,7 +64,8 @@ impl ActiveCertificates {
     ) -> Result<Self, TlsError> {
         let next = self.with_new_certificates(desired)?;
         // Members and clients keep presenting their old certificates for a while.
-        let is_settled = next == *self && self.has_change_propagated(desired) && desired.members_show;
+        let is_settled =
+            next == *self && self.has_change_propagated(desired) && desired.members_show;
         let merge =
             |earlier: &[String], all: Vec<String>, presented: &[&CertKeyPair], is_kept: bool| {
                 let signs = |it: &String| {
@@ -130,7 +131,8 @@ impl ActiveCertificates {
             }
             Ok(pair.clone())
         };
-        let is_due = self.can_replace_server_cert(desired)? && !self.is_server_cert_current(desired)?;
+        let is_due =
+            self.can_replace_server_cert(desired)? && !self.is_server_cert_current(desired)?;
         let next = Self {
             server: if is_due { desired.server_certificate()? } else { self.server.clone() },
             operator: client(&self.operator, OPERATOR_COMMON_NAME)?,

@@ -17,10 +17,7 @@ use crate::{controllers::object::Meta, runtime::ContainerId};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RuntimeState {
     Fresh,
-    Running {
-        id: ContainerId,
-        since: Timestamp,
-    },
+    Running { id: ContainerId, since: Timestamp },
     Exited(ContainerExit),
 }
 

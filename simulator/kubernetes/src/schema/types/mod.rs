@@ -79,9 +79,15 @@ pub(super) enum Shape {
     Leaf,
     Scalar(Scalar),
     /// A map or struct whose fields are owned individually.
-    Map { fields: BTreeMap<String, Arc<TypeNode>>, rest: AdditionalFields },
+    Map {
+        fields: BTreeMap<String, Arc<TypeNode>>,
+        rest: AdditionalFields,
+    },
     /// A list whose items are identified by key fields (`x-kubernetes-list-type: map`).
-    Keyed { keys: Vec<ListMapKey>, item: Arc<TypeNode> },
+    Keyed {
+        keys: Vec<ListMapKey>,
+        item: Arc<TypeNode>,
+    },
     /// An unordered list of scalars (`x-kubernetes-list-type: set`).
     Set,
     /// No schema applies: a map value is merged field by field, and any other value is replaced whole.
