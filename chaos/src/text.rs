@@ -116,8 +116,8 @@ pub fn normalize_shell_line(line: &str) -> String {
     plain
 }
 
-/// Applies [`normalize_shell_line`] to each line separately, so that an apostrophe in a comment does not quote the next
-/// lines.
+/// Replaces typographic characters in a shell script, like [`normalize_shell_line`]. Works line by line, so that an
+/// apostrophe in a comment is not taken for a quote that spans the following lines.
 #[must_use]
 pub fn normalize_shell_script(text: &str) -> String {
     text.split_inclusive('\n').map(normalize_shell_line).collect()

@@ -36,7 +36,7 @@ pub struct ConvergenceFailure {
     pub broken: BrokenRule,
 }
 
-/// Checks convergence and remembers, for each schedule, the states that are known to converge.
+/// Checks that states reach their spec once faults stop. Caches the states that passed, per [`StepPriority`].
 pub struct ConvergenceChecker {
     by_schedule: [(StepPriority, FingerprintSet); 2],
 }
@@ -47,11 +47,10 @@ impl ConvergenceChecker {
         Self { by_schedule: schedules.map(|schedule| (schedule, FingerprintSet::new())) }
     }
 
-    /// Runs `world` without further faults until it matches the spec, once for each schedule.
+    /// Checks that `world` reaches its spec if no more faults occur. Tries each step order ([`StepPriority`]).
     ///
     /// # Errors
-    ///
-    /// Returns the failing run, with [`BrokenRule::Stuck`] if it does not converge or with the safety rule it breaks.
+    /// Returns the failing steps and the safety rule they break, or [`BrokenRule::Stuck`] if the spec is never reached.
     pub fn check_convergence(
         &mut self,
         world: &World,
@@ -92,8 +91,8 @@ impl ConvergenceChecker {
     }
 }
 
-/// Whether the only voter's PVC is being deleted. No action can save its data, so the operator reports that and waits
-/// for the user.
+/// Whether the cluster has a single voter and that voter's PVC is being deleted. The operator cannot save the data, so
+/// it reports the problem and waits for the user.
 fn is_only_volume_terminating(world: &World) -> bool {
     let mut voters = world.voters();
     match (voters.next(), voters.next()) {

@@ -45,15 +45,15 @@ pub struct Decision {
     pub replicas: Option<u8>,
     pub files: Option<[File; MAX_MEMBERS]>,
     pub act: Option<ModelAction>,
-    /// The number of initial members whose volumes are to be seeded.
+    /// If the plan creates the cluster by preparing data directories on the volumes, the number of members to prepare.
     pub seeds: Option<u8>,
     /// The member entries of the resulting status.
     pub records: [StatusRecord; MAX_MEMBERS],
-    /// Whether the resulting status has the cluster ID.
+    /// Whether the EtcdCluster status that this reconcile pass writes contains the etcd cluster ID.
     pub has_id: bool,
     /// Whether the plan has no action and waits for nothing.
     pub settled: bool,
-    /// The first audit rule that the plan breaks.
+    /// The first problem that the operator's own safety check (the audit) finds in the plan, if any.
     pub finding: Option<String>,
 }
 
@@ -76,7 +76,7 @@ impl<'a> DecisionCache<'a> {
         }
     }
 
-    /// Returns the number of distinct views that the planner was run on.
+    /// Returns how often the planner has run, which is once for each distinct [`OperatorView`].
     pub fn planner_call_count(&self) -> usize {
         self.all.len()
     }
@@ -86,7 +86,7 @@ impl<'a> DecisionCache<'a> {
         self.learner_limit
     }
 
-    /// Returns the decision for a view, running the planner only if it is not cached.
+    /// Returns what the planner decides when it observes `view`. Runs the planner only if the result is not cached.
     pub fn decision_for(&mut self, view: &OperatorView) -> &Decision {
         let key = view.cache_key();
         let index = match self.by_view.get(&key) {

@@ -169,7 +169,7 @@ impl World {
         Some(Ok(world))
     }
 
-    /// Returns the pod's state after its container starts, or `None` if etcd keeps retrying to join.
+    /// Returns the state that a pod enters when its container starts, or `None` if etcd is stuck waiting for a peer.
     fn pod_after_start(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
         let has_running_peer = ordinals().any(|other| {
@@ -223,8 +223,8 @@ impl World {
         }
     }
 
-    /// Whether so many voters have lost their data that quorum can never return. An initial member that never had data
-    /// also counts as lost if its configuration is [`File::Started`], because it cannot start without data.
+    /// Whether so many voters have lost their data that quorum can never return. A voter that never had data counts as
+    /// lost too if its configuration file requires existing data ([`File::Started`]).
     pub fn is_quorum_permanently_lost(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {

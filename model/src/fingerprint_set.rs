@@ -2,7 +2,7 @@
 //!
 //! It uses open addressing in a power-of-two array that is at most five eighths full.
 
-/// Marks an empty bucket. The fingerprint 0 is stored as 1.
+/// The value of an empty bucket. To avoid a clash, a fingerprint that is itself 0 is stored as 1.
 const EMPTY_BUCKET: u64 = 0;
 
 pub struct FingerprintSet {

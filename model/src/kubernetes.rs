@@ -134,12 +134,12 @@ impl World {
         world
     }
 
-    /// Edit: the user breaks the pod template so that no member starts (`bad`), or reverts that edit.
+    /// Models a spec edit that breaks the pod template so that no member starts, or repairs it if `bad` is false.
     pub fn set_template_broken(&self, bad: bool) -> Option<Self> {
         self.step_if(self.kube.bad != bad, |world| world.kube.bad = bad)
     }
 
-    /// Stores the applied StatefulSet. Its template is outdated if the operator's cache missed a spec edit.
+    /// Writes `set` to the API server. If a stale cache hid a template edit, its template is stored as outdated.
     pub fn write_stateful_set(&mut self, set: StatefulSetState) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {

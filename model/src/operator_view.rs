@@ -1,6 +1,6 @@
 //! The part of a [`World`] that the operator can observe.
 //!
-//! Invariants: the planner's input depends only on [`OperatorView::cache_key`], so equal keys give equal plans.
+//! [`OperatorView::cache_key`] encodes everything that the planner reads, so plans can be cached by that key.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -12,12 +12,12 @@ use crate::{
 /// The fixed time that every planner call receives.
 pub const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
-/// The time since the cluster last changed. Pod ages, member downtimes and learner ages all share this value.
+/// The time since the cluster last changed. The model also uses it as every pod's age, learner's age and downtime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateAge {
     /// One second: shorter than every timeout of the planner.
     Young,
-    /// 30 seconds: past the planner's short delays, but before any of its deadlines.
+    /// 30 seconds: longer than the planner's brief waits, but shorter than the timeouts after which it gives up.
     Settled,
     /// Ten minutes: longer than every deadline.
     Old,
@@ -46,8 +46,8 @@ pub struct OperatorView {
 }
 
 impl OperatorView {
-    /// Builds the operator's view of `world`. A member responds only if it runs in the pod that the operator has
-    /// cached, and its ordinal is not `unreachable`.
+    /// Builds what the operator observes of `world`. A member answers the operator only if it is running, the
+    /// operator's cache has its current pod, and its ordinal is not `unreachable`.
     #[must_use]
     pub fn from_world(world: &World, age: StateAge, unreachable: Option<usize>) -> Self {
         let kube = *world.cached_kube();

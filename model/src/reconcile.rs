@@ -1,7 +1,7 @@
 //! Models one reconcile pass (observe, plan, apply objects, act, write the status) and the points at which it can fail.
 //!
-//! Invariants: the model checks the same preconditions as the real executor (desired size, pod and PVC), and deletions
-//! target only the observed object.
+//! Like the real operator, the model rechecks the desired size, the pod or the PVC before it acts. A deletion affects
+//! only the object that was observed, never a replacement with the same name.
 
 use operator::plan::RemovalReason;
 
@@ -18,7 +18,7 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PassOutcome {
-    /// The pass completes. A pass whose action fails needs no variant, because the operator does not remember failures.
+    /// The pass runs to its end. A failed action has no variant of its own: the operator keeps no record of it.
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
@@ -30,7 +30,7 @@ pub enum PassOutcome {
     Late,
 }
 
-/// The conditions under which a reconcile pass observes the cluster, and how it ends.
+/// The parameters of one modelled reconcile pass: the age of the state, any unreachable member, and the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePass {
     pub age: StateAge,
@@ -46,7 +46,7 @@ impl ReconcilePass {
     }
 }
 
-/// Returns the state after a reconcile pass, or `None` if the pass changes nothing or cannot end as `pass.end` says.
+/// Simulates one reconcile pass. Returns `None` if the state is unchanged or the outcome `pass.end` is impossible.
 pub fn run_pass(
     world: &World,
     pass: ReconcilePass,
@@ -103,8 +103,8 @@ fn apply_decision(
     Ok(after)
 }
 
-/// Seeds the volumes and records the cluster ID in one step, since no member runs in between. Like the executor, it
-/// first checks that the cluster has no ID.
+/// Models creating a cluster from prepared data: fills the volumes of `members` voters and records the cluster ID. This
+/// is one step, since no member runs meanwhile. Like the real operator, it does nothing if an ID is already recorded.
 fn seed_cluster(world: &mut World, members: u8) {
     if world.kube.has_id {
         return;
@@ -126,8 +126,8 @@ fn seed_cluster(world: &mut World, members: u8) {
     (world.kube.has_id, world.formed) = (true, true);
 }
 
-/// Writes the ConfigMap and StatefulSet if they differ from the cached ones. Like the executor, it rechecks the live
-/// state before it bootstraps members or scales to zero.
+/// Models the operator writing the ConfigMap and StatefulSet, if they differ from its cached copies. Like the real
+/// operator, it skips a write that would bootstrap an existing cluster or scale to zero from an outdated spec.
 fn apply_objects(world: &mut World, decision: &Decision) {
     let read = *world.cached_kube();
     let differ =
@@ -152,8 +152,8 @@ fn apply_objects(world: &mut World, decision: &Decision) {
     }
 }
 
-/// Whether the action's preconditions hold: the executor's live reads before a member removal, and the API server's
-/// check before a pod deletion.
+/// Whether the last-moment checks let `act` proceed. The operator rereads the spec, pod or PVC before it removes a
+/// member, and the API server deletes a pod only if the pod is unchanged.
 fn preconditions_hold(world: &World, act: ModelAction) -> bool {
     match act {
         ModelAction::Remove(_, RemovalReason::ScaleDown) => {
@@ -207,8 +207,8 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
     }
 }
 
-/// Writes the status from `decision` to `after`. If an entry's member or PVC has gone since the operator observed it,
-/// the entry is marked as referring to the earlier one.
+/// Stores the member status entries from `decision` in `after`. An entry whose member has since been removed becomes
+/// [`RecordedMember::Earlier`]. An entry whose PVC has since been replaced gets [`Volume::Other`].
 fn write_status(before: &World, after: &mut World, decision: &Decision) {
     for slot in ordinals() {
         let mut record = decision.records[slot];

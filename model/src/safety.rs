@@ -27,7 +27,7 @@ pub enum BrokenRule {
     /// A voter is removed without a scale-down.
     #[error("voter {0} is removed although the spec does not ask for fewer voters")]
     RemovedUnasked(u8),
-    /// A member that still has its data is removed for data loss.
+    /// The operator removes a member because it supposedly lost its data, but the data is intact.
     #[error("member {0} is removed for data loss although it still has its data")]
     RemovedWithData(u8),
     /// A learner is added beyond etcd's limit.
@@ -71,7 +71,7 @@ pub enum BrokenRule {
     Stuck(String),
 }
 
-/// Checks the operator's changes to the StatefulSet and the member configuration.
+/// Checks that a reconcile pass neither scales away a member that has data nor bootstraps an existing cluster again.
 pub fn check_object_changes(before: &World, after: &World) -> Result<(), BrokenRule> {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
@@ -93,7 +93,7 @@ pub fn check_object_changes(before: &World, after: &World) -> Result<(), BrokenR
     }
 }
 
-/// Checks that an action is safe in the true state of the cluster.
+/// Checks the planner's action against the cluster's actual state, which may differ from what the operator saw.
 pub fn check_action(
     world: &World,
     act: ModelAction,

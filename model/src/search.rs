@@ -36,7 +36,7 @@ pub struct SearchProgress {
     pub steps: u64,
     /// The number of steps from an initial state to the current layer.
     pub depth: usize,
-    /// The number of distinct views that the planner was run on.
+    /// How often the planner has run, which is once for each distinct state that the operator observed.
     pub pictures: usize,
 }
 
@@ -127,12 +127,12 @@ struct Search<'a> {
     progress: SearchProgress,
 }
 
-/// A violation on a path that starts at `state`, before it is turned into a trace.
+/// A rule violation, with only the steps after `state`. The steps that lead to `state` are reconstructed later.
 struct UntracedViolation {
     state: u32,
-    /// The steps of that path, each with the state before it.
+    /// The steps from `state` to the violation, each paired with the state in which it was taken.
     taken: Vec<(Step, World)>,
-    /// Whether the path is a fault-free run of the convergence check.
+    /// Whether the violation was found while checking convergence, that is, after all faults had stopped.
     is_fault_free: bool,
     broken: BrokenRule,
 }

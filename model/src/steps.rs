@@ -37,7 +37,7 @@ pub enum Step {
 /// The state after a step, or the rule that the step breaks.
 pub type StepResult = Result<World, BrokenRule>;
 
-/// Calls `visit` for every step that changes `world`.
+/// Calls `visit` with each transition possible from `world` and its result. `largest` is the maximum cluster size.
 pub fn for_each_step(
     world: &World,
     largest: u8,

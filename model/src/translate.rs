@@ -39,7 +39,7 @@ pub struct Translator {
 struct MemberFixtures {
     ordinal: u32,
     name: String,
-    /// The member ID at this ordinal. The model uses the ID of an initial member, even for a member that joins later.
+    /// The etcd member ID for this ordinal. It is fixed: a replacement member gets the same ID as the initial one.
     id: u64,
     peer_url: String,
     client_url: String,

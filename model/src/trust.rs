@@ -19,7 +19,7 @@ use operator::tls::{
 const CERT_HOLDER_COUNT: usize = 3;
 const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
-/// The age given to a propagated CA bundle. It exceeds the time that the operator gives clients to load one.
+/// How far a CA change is backdated to make the operator assume that all clients have loaded the new CA bundle.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
@@ -27,7 +27,7 @@ const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 pub enum Signer {
     /// The cluster's own CA. The number counts how often the user has replaced the CAs.
     Cluster(u8),
-    /// The CA that is prepared to replace the [`Signer::Cluster`] CA with the same number.
+    /// `Next(n)` is the CA that has been generated in advance as the successor of `Cluster(n)`.
     Next(u8),
     /// The external CA of a user-supplied certificate.
     Company(u8),
@@ -46,14 +46,14 @@ pub struct SignerSet {
     peers_accepted: Vec<Signer>,
 }
 
-/// The stage that the latest certificate change has reached.
+/// How far the latest change to the certificate Secrets has spread to the members and the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PropagationStage {
-    /// Any mounted files may still be the old ones.
+    /// The Secrets have just changed. The members and the user may still have the old certificate files mounted.
     New,
     /// The user has the new files.
     Arrived,
-    /// The propagation delay for clients has passed.
+    /// The time that the operator allows for clients to load the new CA bundle has passed.
     Done,
 }
 
@@ -67,7 +67,7 @@ struct TrustState {
     now: SignerSetId,
     age: PropagationStage,
     files: [SignerSetId; CERT_HOLDER_COUNT],
-    /// For each member, the signer set whose CA bundles it loaded at startup.
+    /// For each member, the certificates that were mounted when it started. The member trusts the CAs in that set.
     started: [SignerSetId; MEMBER_COUNT],
 }
 
@@ -82,14 +82,13 @@ struct RotationInput {
     is_propagated: bool,
 }
 
-/// Decides the next certificates to use: the operator's next rotation step, or a variant with a planted bug.
+/// A function that computes one certificate rotation step: the operator's own, or a deliberately buggy one for tests.
 pub type RotationRule<'a> =
     &'a dyn Fn(&ActiveCertificates, &DesiredCertificates<'_>) -> ActiveCertificates;
 
-/// Applies the operator's real rotation rule.
+/// Returns the certificates after one rotation step from `in_use` toward `desired`, using the operator's own code.
 ///
 /// # Panics
-///
 /// If a certificate cannot be generated because the random number generator fails.
 #[must_use]
 pub fn next_certificates(
@@ -281,8 +280,8 @@ impl<'a> CertificateFixtures<'a> {
         next
     }
 
-    /// Whether a member with the CA bundles of `next` accepts the server and peer certificates of `shown`. The peer
-    /// client certificate is skipped: the operator cannot observe it, and it always changes together with those two.
+    /// Whether the CA bundles in set `next` trust the server and peer certificates in set `shown`. The peer client
+    /// certificate is not checked: the operator cannot observe it, and it is always rotated along with the other two.
     fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
         let (shown, next) = (&self.sets[shown], &self.sets[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
@@ -391,7 +390,7 @@ impl TrustState {
     }
 }
 
-/// Searches every state that is reachable with up to `changes` CA replacements for a rejected TLS connection.
+/// Checks that rotating certificates with `rule` never breaks a TLS connection, for up to `changes` CA replacements.
 #[must_use]
 pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
     let mut certs = CertificateFixtures::new(rule, changes);

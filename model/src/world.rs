@@ -28,14 +28,14 @@ macro_rules! states {
 }
 
 states! {
-    /// Each ordinal's role in the etcd cluster.
+    /// The Raft role of the etcd member at a StatefulSet ordinal, or `None` if that ordinal has no member.
     Role { None, Learner, Voter }
 }
 
 states! {
-    /// The attributes that a member has published to the cluster.
+    /// Which of a member's name and client URLs appear in etcd's member list.
     Published {
-        /// The member was added and has not started.
+        /// Neither name nor client URLs: the member was added but has not started.
         Nothing,
         /// Only the name, which initial members have from the bootstrap.
         Name,
@@ -45,7 +45,7 @@ states! {
 }
 
 states! {
-    /// The state of the current member's data directory.
+    /// Whether a member's data directory has never been created, exists, or has been lost.
     Data {
         /// The member has never had data.
         Never,
@@ -60,7 +60,7 @@ states! {
         None,
         /// Created, not running yet.
         Pending,
-        /// Running, and responding as the current member.
+        /// The etcd process in the pod is running and responds to requests.
         Running,
         /// Exited for a reason unrelated to its data.
         Crashed,
@@ -92,22 +92,22 @@ states! {
     File {
         None,
         New,
-        /// Configures the current member to join its peers.
+        /// The file lists the peers of an existing cluster, so that the member can join with an empty data directory.
         Join,
-        /// Configures the current member without peers, so that it starts only with its data.
+        /// The file lists no peers. The member can restart from its data directory, but cannot start with an empty one.
         Started,
-        /// Left over from a removed member with this ordinal.
+        /// The file was written for an earlier member at this ordinal, which has since been removed.
         Earlier,
     }
 }
 
 states! {
-    /// The member that a status entry refers to: none, a removed one, or the current one.
+    /// The member ID in an ordinal's EtcdCluster status entry: none, a removed member's, or the current member's.
     RecordedMember { Nobody, Earlier, Present }
 }
 
 states! {
-    /// Whether a status entry names no volume, the member's current PVC, or a different PVC.
+    /// The PVC recorded in a member's status entry: none, the member's current PVC, or a different PVC.
     Volume { None, Same, Other }
 }
 
@@ -119,7 +119,7 @@ pub struct StatusRecord {
     pub volume: Volume,
 }
 
-/// The Kubernetes state of one ordinal.
+/// The Kubernetes data for one StatefulSet ordinal: pod, PVC, EtcdCluster status entry and etcd configuration file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrdinalObjects {
     pub pod: Pod,
@@ -131,7 +131,7 @@ pub struct OrdinalObjects {
     pub file: File,
 }
 
-/// The etcd state of one ordinal.
+/// The etcd member, if any, at one StatefulSet ordinal: its role, its member list entry and its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberState {
     pub role: Role,
@@ -257,13 +257,13 @@ impl World {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 
-    /// Whether the pod in the operator's cache is the live one.
+    /// Whether the operator's cache has the current pod at ordinal `slot`. Also true if neither pod exists.
     #[must_use]
     pub fn is_same_pod(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_pod[slot])
     }
 
-    /// Whether the PVC in the operator's cache is the live one.
+    /// Whether the operator's cache has the current PVC at ordinal `slot`. Also true if neither PVC exists.
     #[must_use]
     pub fn is_same_claim(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_claim[slot])

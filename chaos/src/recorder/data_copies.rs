@@ -1,6 +1,6 @@
-//! Determines which members vote and which volumes hold a cluster's data, from its objects, disks and members.
+//! Determines a cluster's voters, and which volumes hold copies of its data, by inspecting the simulation.
 //!
-//! An object belongs to a cluster if its name ends in `CLUSTER-ORDINAL`.
+//! A pod or PVC counts as a member's if its name ends in `<cluster name>-<ordinal>`.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -52,8 +52,8 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 }
 
 impl ClusterObjects {
-    /// Collects the objects of the cluster that the name `object` belongs to. A name belongs to a cluster if it is the
-    /// name of a member's pod or PVC, or starts with the cluster's name.
+    /// Collects the objects of the EtcdCluster to which the Kubernetes object named `object` belongs. The match is by
+    /// name: `object` must be named like a member's pod or PVC, or start with the cluster's name.
     pub(super) fn for_object(api: &ApiServer, namespace: &str, object: &str) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
@@ -81,8 +81,8 @@ impl ClusterObjects {
         }
     }
 
-    /// Collects the objects of a third-party operator's cluster. There is only one cluster, so all volumes belong to
-    /// it.
+    /// Collects the objects of the cluster that a third-party operator manages, using `adapter` to find them. Such a
+    /// run has only one cluster, so every volume is taken to belong to it.
     pub(super) fn for_adapter(adapter: &Adapter, api: &ApiServer, namespace: &str) -> Option<Self> {
         let (api_version, kind) = cluster_kind(Some(adapter));
         let kind = api.resource_of_kind(api_version, kind)?;
@@ -182,8 +182,8 @@ impl ClusterObjects {
         disks.iter().map(inspect).collect()
     }
 
-    /// Returns the name by which invariants identify `volume`, normally its PVC's name. If a newer PVC has reused that
-    /// name, returns the PersistentVolume's name, so that deleting the newer PVC does not count as deleting `volume`.
+    /// Returns the name under which data-loss checks track `volume`: normally its PVC's name. If a newer PVC has taken
+    /// that name, returns the PersistentVolume's own name, so that the two volumes are not confused.
     fn tracked_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
@@ -195,8 +195,8 @@ impl ClusterObjects {
         }
     }
 
-    /// Whether a pod can still mount `volume`: its original PVC exists, and a node (even one that is down) matches its
-    /// node affinity. A terminating PVC counts only while a pod uses it.
+    /// Whether a pod can still mount `volume`. This requires the volume's original PVC, and a node that matches its
+    /// node affinity, even if that node is down. A terminating PVC suffices only while a pod is using it.
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
         let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
@@ -218,10 +218,10 @@ impl ClusterObjects {
     }
 }
 
-/// Whether the Raft log of `member` has diverged from the others, so that its data does not count as a copy.
+/// Whether the Raft log of `member` has diverged from the other members' logs. Diverged data does not count as a copy.
 ///
-/// Divergence is detected when a member ID is missing from the list of `member`, but other members list that ID both
-/// before and after it in the log (by applied index). A removed ID never rejoins, so `member` should list it too.
+/// If a member ID is listed at an earlier and at a later applied index, it must be listed at every index in between,
+/// because a removed ID never rejoins. If the member list of `member` lacks such an ID, its log has diverged.
 fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);

@@ -1,8 +1,7 @@
-//! Records each operator call that can destroy data, with the members and volumes that held the data just before it.
+//! Records each operator call that can destroy data, and which members and volumes held the data just before the call.
 //!
-//! Invariants: the recorder never changes a call; a rejected call is not recorded. It reads objects and disks directly,
-//! so it records nothing unless they are simulated in this process. The `chaos` invariants decide which calls are
-//! wrong.
+//! The recorder never changes a call, and skips calls that the server rejects. It works only in the simulator, because
+//! it reads objects and disks directly. It does not judge the calls: this crate's invariant checks do that later.
 
 mod call_target;
 mod data_copies;
@@ -194,8 +193,8 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs whose volumes are lost if the pods that match `goes` are deleted. Unless `all` is true, only
-    /// terminating PVCs count. Pods that are already terminating are ignored.
+    /// Returns the PVCs that would lose their data if the pods selected by `goes` were deleted. Considers the PVCs
+    /// already marked for deletion, or all PVCs of those pods if `all` is true. Ignores terminating pods.
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
@@ -231,8 +230,8 @@ fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
             .is_ok_and(|sent| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| sent.contains(it)))
 }
 
-/// Whether deleting `owner` immediately garbage-collects the PVC `claim`. False if `owner` has a finalizer: the
-/// operator then does other work first, such as removing the member, and those calls are recorded separately.
+/// Whether deleting `owner` immediately makes Kubernetes garbage-collect the PVC `claim`. A finalizer on `owner` delays
+/// the collection while the operator cleans up, so the result is then false. The cleanup calls are recorded separately.
 fn is_cascade_deleted(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()

@@ -1,7 +1,6 @@
-//! Detects operator calls that violate a pause or a maintenance restriction.
+//! Detects operator calls made although the user has paused the cluster or forbidden maintenance on it.
 //!
-//! It uses the API server's current state, and makes no allowance for the time that the operator needs to notice a
-//! restriction.
+//! A restriction counts as soon as the API server stores it, even if the operator has not had time to notice it.
 
 use operator::{
     api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
@@ -64,7 +63,7 @@ pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Opti
     is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
-/// Whether `call` may be the PVC patch that applies `retentionPolicy: Retain`. A pause does not forbid that patch.
+/// Whether `call` could be removing a PVC's owner for `retentionPolicy: Retain`, which is allowed even while paused.
 fn is_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
@@ -83,7 +82,7 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     ["", "-client", "-config", "-tls"].contains(&rest) || of_member
 }
 
-/// Whether restarting `pod` is maintenance rather than a repair: all members are ready and nothing requires it.
+/// Whether a restart of `pod` is optional: all members are ready, and no user request or repair calls for a restart.
 fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {
@@ -113,7 +112,7 @@ fn needs_repair_restarts(cluster: &Value) -> bool {
     is_recovering || conditions.any(|it| it["reason"] == "NoSpace")
 }
 
-/// Whether the TLS Secret that a pod started with was deleted. Its member is ready, but rejects every new client.
+/// Whether the TLS Secret of `pod` was deleted since the pod was created. Such a pod is ready but rejects new clients.
 fn was_tls_secret_deleted(api: &ApiServer, pod: &Value) -> bool {
     let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     let volume = volumes.find(|it| it["name"] == "tls");

@@ -1,8 +1,8 @@
-//! Detects objects that belong to no cluster, even if they are named like a cluster's objects.
+//! Detects Kubernetes objects that no EtcdCluster owns, even if their names look like a cluster's.
 //!
-//! An object belongs to a cluster if it has an owner reference to the cluster, or a label with the cluster's UID. The
-//! label may also hold the UID of an earlier cluster whose volumes this cluster adopts. A StatefulSet's PVCs have
-//! neither marker, so they are matched by the claim template's name.
+//! A cluster owns an object that has an owner reference to it or a label with its UID. If the cluster adopts the
+//! volumes of an earlier cluster, that cluster's UID counts too. PVCs that a StatefulSet creates have neither the
+//! reference nor the label, so they are matched by the name of the claim template.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::{
     data_copies::{list_clusters, object_name},
 };
 
-/// The resources that users create by hand and that an operator could mistake for its own.
+/// The resource types in which an operator could mistake a user's object for its own, and so are checked for that.
 pub(super) const CHECKED_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",

@@ -1,4 +1,4 @@
-//! The operator calls at which a fault can kill the operator, and their scenario syntax.
+//! The kinds of Kubernetes and etcd calls at which a fault can kill the operator, and how scenario files name them.
 
 use std::{fmt, str::FromStr};
 
@@ -6,7 +6,7 @@ use super::lookup_text;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallTiming {
-    /// The call is never sent.
+    /// The operator is killed before it sends the call.
     Before,
     /// The call takes effect, but the operator never receives the response.
     After,
@@ -61,7 +61,7 @@ impl FromStr for OperatorCall {
     }
 }
 
-/// A 1-based occurrence count, written `next`, `2nd`, `3rd` and so on.
+/// Which upcoming operator call a fault waits for, counted from 1. Scenarios write it as `next`, `2nd`, `3rd`, etc.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Occurrence(pub u32);
 

@@ -1,6 +1,6 @@
-//! Classifies the cluster's state when a fault fires, so that campaigns can measure their coverage.
+//! Classifies the cluster's state at the moment a fault is injected, so that fuzzing can report which states it tested.
 //!
-//! Invariants: each observation has exactly one circumstance, the most specific one.
+//! If several classes match a state, only the most specific one is used.
 
 use super::{TriggerSituation, lookup_text};
 use crate::Observation;

@@ -1,6 +1,6 @@
-//! Kinds of damage that no operator can prevent or undo, and that checks have to allow for.
+//! Kinds of damage from injected faults that no operator can prevent or undo. Checks must not blame the operator.
 
-/// A kind of damage that limits what a scenario can expect afterwards.
+/// Harm from an injected fault that the operator cannot prevent. Later checks are relaxed to allow for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
     /// An object in a backup store is missing, so a restore or a drill may fail.
@@ -9,6 +9,6 @@ pub enum DamageKind {
     Database,
     /// A member's volume has returned to an earlier state.
     Rollback,
-    /// The API server prunes newer fields from every EtcdCluster that is written.
+    /// An older CRD is installed, so the API server drops the fields that it lacks whenever an EtcdCluster is written.
     Schema,
 }

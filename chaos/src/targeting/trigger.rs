@@ -16,7 +16,7 @@ pub enum FaultTrigger {
     Every(Span, Option<u32>),
 }
 
-/// A cluster state that a trigger can wait for. A single observation is enough to detect it.
+/// A cluster state that a fault can wait for before it fires. Detecting it needs no history of earlier states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TriggerSituation {
     /// The membership has a learner.

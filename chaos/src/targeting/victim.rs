@@ -31,7 +31,7 @@ pub enum FaultTarget {
     OrAny(TargetRole),
 }
 
-/// The role that a [`FaultTarget::OrAny`] prefers.
+/// The role that [`FaultTarget::OrAny`] selects if possible, before it falls back to any member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TargetRole {
     Leader,
@@ -75,7 +75,7 @@ impl FaultTarget {
             || self == Self::OrAny(TargetRole::Majority)
     }
 
-    /// Whether the target falls back to any member when no preferred one exists.
+    /// Whether this target can select any member, either always or as a fallback when no member has the preferred role.
     #[must_use]
     pub fn accepts_any(self) -> bool {
         matches!(self, Self::Any | Self::OrAny(_))
@@ -107,8 +107,8 @@ impl FaultTarget {
         self.ranked_victims(observed, 0).into_iter().next()
     }
 
-    /// Returns all pods that the target selects, or none if a group has too few members. `zones` maps node names to
-    /// zones.
+    /// Returns all pods that this target selects. Returns none if too few exist, such as two followers when three are
+    /// required. `zones` maps node names to zones.
     #[must_use]
     pub fn find_all_victims(
         self,
@@ -142,13 +142,13 @@ impl FaultTarget {
         }
     }
 
-    /// Selects the two ends of a network link. The returned victim matches `self`, and its `peer` matches `other`.
+    /// Picks two members for a network fault between them. `self` selects the returned member, and `other` its `peer`.
     #[must_use]
     pub fn find_link(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
         self.choose_link(other, observed, 0)
     }
 
-    /// Selects the two ends of a network link for `self` and `other`. `choice` picks among equally preferred members.
+    /// Like [`Self::find_link`], but uses the random number `choice` to pick among members that match equally well.
     #[must_use]
     pub fn choose_link(
         self,
@@ -189,7 +189,8 @@ fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
 }
 
 impl FaultVictim {
-    /// Looks up this victim and its peer by pod name in `observed`. Returns `None` if either has no running pod.
+    /// Returns a copy with the details of the pod that now has the same name, and likewise for `peer`. Returns `None`
+    /// if either pod is missing or not running.
     #[must_use]
     pub fn current_pod(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
@@ -208,11 +209,11 @@ impl fmt::Display for FaultVictim {
     }
 }
 
-/// Whether the member list shows the pod's member as a learner. An unstarted member has no name, so it matches any pod
-/// whose name is not listed.
+/// Whether etcd's member list shows the member in `pod` as a learner. If the pod's name is not listed, any unnamed
+/// learner counts, because a member has no name until it starts.
 ///
-/// Learners rarely respond themselves: after receiving a snapshot, a learner serves clients only once it has published
-/// its name, and by then it is a voter.
+/// Asking the member itself rarely works. After receiving a snapshot, a learner serves no requests until it has
+/// published its name, and by then it has been promoted.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);

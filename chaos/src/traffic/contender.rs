@@ -32,8 +32,8 @@ const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// Returns the interval between rounds of shared-key requests, or `None` if `rates` has no puts. To limit the cost,
-/// there is one request for every two puts, and at most one round per `rates.per`.
+/// Returns how often the shared-key clients send, or `None` if `rates` has no puts. To limit the load, together they
+/// send half as many requests as `rates.puts`, and each client sends at most once per `rates.per`.
 pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
     Some((rates.per * 2 * SHARED_KEY_CLIENTS).checked_div(rates.puts)?.max(rates.per))
 }
@@ -41,7 +41,7 @@ pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
 pub(super) struct SharedKeyClient {
     pub(super) connection: Connection,
     pub(super) mix: RequestGenerator,
-    /// The start of round 0, the same for all clients.
+    /// When the first round of requests began. All clients share this time, so that they send simultaneously.
     pub(super) started: Instant,
     pub(super) interval: Duration,
     pub(super) factor: Arc<AtomicU32>,
@@ -67,7 +67,7 @@ impl SharedKeyClient {
         }
     }
 
-    /// Returns the start of the next round. A delayed client skips rounds to stay in step with the other clients.
+    /// Returns when all clients next send a request together. A client that is running late skips the times it missed.
     fn next_round_start(&self) -> Instant {
         let now = Instant::now();
         let interval = self.interval / self.factor.load(Relaxed);

@@ -53,8 +53,8 @@ pub struct TrafficRates {
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     pub keys: u32,
-    /// The number of the history that this traffic records, which selects the key prefix. Use a new number when traffic
-    /// restarts on existing data, because the new history lacks the earlier writes to the old keys.
+    /// Numbers the recorded operation history. Each number uses its own key prefix. Pick a new number when restarting
+    /// clients on existing data: otherwise they would read values whose writes the new history does not contain.
     pub history: u32,
 }
 
@@ -145,8 +145,8 @@ impl Traffic {
         contenders.collect()
     }
 
-    /// Sets whether clients may remove shared keys by deletes or lease revocations. Call it right after
-    /// [`Traffic::start`], because a client that already holds a lease still uses and revokes it.
+    /// Sets whether clients may remove shared keys by deleting them or revoking leases. Call this right after
+    /// [`Traffic::start`]: a client that has already obtained a lease will revoke it regardless of this setting.
     pub fn allow_removals(&self, removals: AllowedRemovals) {
         *self.removals.lock() = removals;
     }
@@ -170,7 +170,7 @@ impl Traffic {
     }
 }
 
-/// Returns the key prefix that is unique to the traffic with this history number.
+/// Returns the prefix of all keys that test clients use. Each value of [`TrafficRates::history`] gets its own.
 #[must_use]
 pub fn key_prefix(history: u32) -> String {
     match history {
@@ -179,7 +179,7 @@ pub fn key_prefix(history: u32) -> String {
     }
 }
 
-/// Returns the interval between operations of client `index`, when `clients` share `rate` operations every `per`.
+/// Returns the time between operations of client `index`, or `None` if it has none. All clients total `rate` per `per`.
 fn operation_interval(rate: u32, per: Duration, clients: u32, index: u32) -> Option<Duration> {
     let share = rate / clients + u32::from(index < rate % clients);
     (share > 0).then(|| per / share)
@@ -229,7 +229,7 @@ impl TrafficClient {
         }
     }
 
-    /// Returns the key for write number `turn`. Each writer owns the keys with `key % clients == index`.
+    /// Returns the key for this client's `turn`th write. Each client cycles through keys that only it writes.
     fn key_to_write(&self, turn: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
         self.key_name(self.index + self.clients * (turn % own))

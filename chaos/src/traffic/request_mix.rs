@@ -1,7 +1,7 @@
-//! Chooses the requests of one client on the shared keys.
+//! Chooses the requests that one client sends for the keys that several clients share.
 //!
-//! After a request of unknown outcome the client only reads until etcd answers again. An outage of
-//! any length therefore leaves at most one unknown write per client on these keys.
+//! If a request's outcome is unknown, the client sends only reads until etcd answers again. So even a long outage
+//! leaves each client with at most one write on these keys whose outcome is unknown.
 
 use super::{SplitMix64, key_prefix};
 use crate::history::{Operation, Request, Response};

@@ -1,4 +1,4 @@
-//! Pseudo-random choices for clients, which have no access to the seed of a run.
+//! A small pseudo-random number generator for the test clients, which cannot use the run's seeded generator.
 
 pub(crate) struct SplitMix64(u64);
 

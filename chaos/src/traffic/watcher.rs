@@ -22,7 +22,7 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReceivedWrites {
-    /// When the watcher last started from the current revision. It must receive every write after this time.
+    /// When the watcher last began a new watch instead of resuming one. Checks expect it to receive every later write.
     pub since: Option<Duration>,
     /// The key-value pairs of all received put events.
     pub values: BTreeSet<(String, String)>,

@@ -20,9 +20,9 @@ pub struct ActiveFault {
     /// The targeted member. Empty if the fault targets no member.
     pub victim: FaultVictim,
     pub lasts: Duration,
-    /// The latency that the fault adds. Meaningful only for a fault with a `<delay>` parameter.
+    /// The latency to add, from the `<delay>` argument in the scenario file. Faults without that argument ignore it.
     pub delay: Duration,
-    /// The operator call that triggers the fault, as `(nth, kind)`.
+    /// `(n, kind)`: the fault fires on the operator's `n`th call of this kind.
     pub call: (u32, OperatorCall),
     pub seed: Seed,
     ends: Mutex<Vec<UndoStep>>,
@@ -52,7 +52,7 @@ impl ActiveFault {
         }
     }
 
-    /// Registers a synchronous, infallible undo step.
+    /// Registers `end` to be run when the fault ends, to undo the fault.
     pub fn ends_by(&self, end: impl Fn() + Send + Sync + 'static) {
         self.add_async_undo(move || {
             end();

@@ -37,7 +37,7 @@ struct InterceptorState {
     kills: Vec<PendingKill>,
     /// The stale API server that cache reads are redirected to, if any.
     reads: Option<String>,
-    /// The number of calls checked against the fault rules, used to select every second call.
+    /// Counts the calls offered to fault rules. Its parity lets a rule affect only every second call.
     candidates: u64,
     forbidden_acts: Vec<ForbiddenAct>,
     write_rates: WriteRateTracker,
@@ -70,7 +70,7 @@ impl OperatorInterceptor {
         self.state.lock().forbidden_acts.clone()
     }
 
-    /// Returns how often each event that fuzzing must cover, such as a stale read, has occurred, by event name.
+    /// Returns the fuzzing coverage counters by name: how often the operator got a stale read, was killed, and so on.
     #[must_use]
     pub fn situation_counts(&self) -> BTreeMap<String, u64> {
         self.state.lock().situations.clone()
@@ -102,7 +102,7 @@ impl OperatorInterceptor {
         self.state.lock().rules.retain(|it| it.number != number);
     }
 
-    /// Holds back watch events while `silent`, and delivers the backlog afterwards.
+    /// Pauses (`true`) or resumes (`false`) the operator's watches. Events held during a pause arrive on resume.
     pub fn set_watches_paused(&self, silent: bool) {
         self.silence.send_replace(silent);
     }
@@ -157,10 +157,10 @@ impl Interceptor for OperatorInterceptor {
     }
 }
 
-/// The key under which fuzzing coverage counts reads served by a stale API server.
+/// The name of the coverage counter for operator reads that a stale API server answered.
 pub const STALE_READ_SITUATION: &str = "the operator read what was true no more";
 
-/// Returns the key under which fuzzing coverage counts operator kills before or after `call`.
+/// Returns the name of the coverage counter for killing the operator just before or after a call of kind `call`.
 #[must_use]
 pub fn kill_situation_name(timing: CallTiming, call: OperatorCall) -> String {
     let timing = match timing {
@@ -192,7 +192,7 @@ impl InterceptorState {
         }
     }
 
-    /// Counts `call` towards the scheduled operator kills. Returns the timing of the kill that is due, if any.
+    /// Counts `call` toward each "kill the operator at its nth call" fault. Returns the timing of any kill now due.
     fn take_due_kill(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {

@@ -45,7 +45,7 @@ pub const BACKUP_PVC_NAME: &str = "backups";
 pub enum NetworkFault {
     /// Packets are dropped: those sent to the member if `to` is true, and those sent by it if `from` is true.
     Lost { to: bool, from: bool },
-    /// Packets are delayed. Lost ones are retransmitted and arrive late.
+    /// Packets arrive late. This also models packet loss that retransmission hides.
     Late,
 }
 
@@ -59,14 +59,14 @@ pub trait World: Send + Sync {
 
     fn clock(&self) -> Clock;
 
-    /// Returns the seed from which faults choose their targets. The default makes the same choices in every run.
+    /// Returns the random seed used to pick the members that faults hit. By default it is the same in every run.
     fn seed(&self) -> Seed {
         Seed(0)
     }
 
     fn kube(&self) -> kube::Client;
 
-    /// Connects to etcd from the user's machine. `host` is an address, or a name that pods can resolve.
+    /// Connects to etcd as an external user would. `host` is an IP address or a DNS name from inside Kubernetes.
     fn dial(
         &self,
         host: &str,
@@ -77,18 +77,18 @@ pub trait World: Send + Sync {
     /// Runs a task on the user's machine.
     fn spawn(&self, task: BoxFuture<()>);
 
-    /// How long the scenario's own Kubernetes requests may keep failing before the run fails. Zero if faults never
-    /// affect those requests.
+    /// Returns how long the test harness retries its own failed Kubernetes requests before it fails the run. Zero if
+    /// injected faults cannot affect the harness's requests.
     fn patience(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Returns the adapter, if the operator under test is treated as a third-party one.
+    /// Returns the description of how to drive and observe a third-party operator, if one is under test.
     fn adapter(&self) -> Option<&Adapter> {
         None
     }
 
-    /// Returns the operator's process, if it runs as a separate program.
+    /// Returns a handle to the operator under test if it is an external program, and `None` otherwise.
     fn program(&self) -> Option<&dyn ExternalOperator> {
         None
     }
@@ -103,8 +103,8 @@ pub trait World: Send + Sync {
         None
     }
 
-    /// Reads the state of the etcd member in each pod (given by UID) directly from the simulation. An entry is `None`
-    /// if the user cannot reach that member. Returns `None` if this world's members must be queried over the network.
+    /// Returns the etcd status of the member in each pod (given by UID), read directly from the simulator. An
+    /// unreachable member's entry is `None`. The whole result is `None` if members must be queried over the network.
     fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }
@@ -120,12 +120,12 @@ pub trait World: Send + Sync {
         false
     }
 
-    /// Returns the operator's destructive calls since the last call of this method, if the world can record them.
+    /// Returns and clears the recorded operator calls that can destroy data. Empty if this world cannot record them.
     fn destructive_calls(&self) -> Vec<DestructiveCall> {
         Vec::new()
     }
 
-    /// Returns the invariant violations that the world itself detected, in between the scenario's observations.
+    /// Returns invariant violations that this world detects continuously, and that periodic polling could miss.
     fn noticed(&self) -> Vec<Violation> {
         Vec::new()
     }
@@ -173,7 +173,7 @@ pub trait World: Send + Sync {
         Err(unsupported_error(""))
     }
 
-    /// Sets the power state of the member's node. If faults overlap, the most severe state applies.
+    /// Turns off the targeted member's node or impairs its kubelet. With several faults on a node, the worst one wins.
     async fn power(&self, _: &ActiveFault, _: Power) -> WorldResult {
         Err(unsupported_error(""))
     }
@@ -198,8 +198,8 @@ pub enum WorldOperationError {
     CannotDo { world: &'static str, what: String },
 }
 
-/// Returns the error for an unsupported capability, with an optional `hint`. The caller fills in the world's name and
-/// the operation.
+/// Returns the error for an operation that a [`World`] does not support. `hint` is advice for the user, and may be
+/// empty. The caller later adds the names of the world and the operation to the error.
 pub fn unsupported_error(hint: &str) -> WorldOperationError {
     WorldOperationError::CannotDo { world: "", what: hint.to_owned() }
 }

@@ -63,7 +63,7 @@ impl SimPods {
         self.snapshots.clone().take_periodically(self.world.clone(), self.runtime.clone())
     }
 
-    /// Returns a `(live disk, snapshot)` pair for each snapshot of the member's volumes.
+    /// Returns every snapshot of the member's volumes, each as `(the volume's current disk, the snapshot)`.
     pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
         for volume in pod_volume_names(&self.world, &member.pod) {

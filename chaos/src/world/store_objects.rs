@@ -12,7 +12,7 @@ use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
 
 use super::SimPods;
 
-/// A snapshot, manifest or log file in a backup store, with its content so that it can be restored after removal.
+/// A snapshot, manifest or log file in a backup store. Holds the content so that a removed file can be put back.
 #[derive(Clone)]
 pub struct StoreObject {
     pub key: String,
@@ -37,7 +37,7 @@ impl StoreObject {
         }
     }
 
-    /// Restores the object, unless another one has been written under its key.
+    /// Writes this removed object back to its backup store, unless the store now has another object with the same key.
     pub(crate) fn put_back(&self) {
         let content = self.content.clone();
         match &self.store {
@@ -82,7 +82,7 @@ fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
     objects.collect()
 }
 
-/// Returns every file of a simulated volume with its content. An in-memory store completes immediately and never fails.
+/// Returns the metadata and content of every file in `files`. Not async, because an in-memory store never blocks.
 pub fn read_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
     let read = files.list(None).and_then(async |file| {
         let content = files.get(&file.location).await?.bytes().await?;

@@ -17,7 +17,7 @@ pub trait OperatorUnderTest: Send + Sync {
         vec![self.host()]
     }
 
-    /// Returns the counter of the operator's calls, across restarts.
+    /// Returns the counter of the operator's calls to Kubernetes and etcd. An operator restart does not reset it.
     fn counter(&self) -> &CallCounter;
 
     /// Returns why the operator exited unexpectedly, or `None` if it is running or a fault stopped it.

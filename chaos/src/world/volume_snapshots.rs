@@ -14,9 +14,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// When a volume has more snapshots than this, every second one is dropped.
 const MAX_SNAPSHOTS: usize = 8;
 
-/// The minimum number of voters for taking snapshots. A member rolled back to a single-voter membership would elect
-/// itself and serve stale data before any operator could act. With two voters, the synced part of a log may still list
-/// only one.
+/// Volume snapshots are taken only with at least this many voters. A member rolled back to a log that lists it as the
+/// only voter would elect itself and serve stale data before any operator could act. Two voters are not enough, because
+/// the second voter's addition may not have been synced to disk yet.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.

@@ -1,7 +1,7 @@
 //! Computes etcd's `HashKV` from a database file, without a running member (`storage/mvcc/hash.go` in etcd).
 //!
-//! Invariants: the result equals that of a member with this data that has finished its scheduled compaction. Memory use
-//! is constant, plus one bit per key version up to the compacted revision.
+//! The result is what a member with this database would return after finishing any pending compaction. Memory use is
+//! constant, plus one bit per key version up to the compacted revision.
 
 use std::{
     collections::BTreeMap,
@@ -90,7 +90,7 @@ struct RetainedVersions {
     is_empty: bool,
 }
 
-/// Placeholder row number for a version after the compacted revision. Such versions are always hashed.
+/// Stands in for the row number of a key version newer than the compacted revision, which compaction never removes.
 const ROW_AFTER_COMPACTION: u64 = u64::MAX;
 
 impl RetainedVersions {
@@ -108,8 +108,8 @@ impl RetainedVersions {
         self.bits[at] = if to { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Finds the rows up to revision `compacted` that are still their key's latest version at `revision`. To bound
-    /// memory, reads the file in several passes. Each pass covers a key hash range of at most `max_keys` keys.
+    /// Finds the rows that survive compaction at `compacted`: those still the latest version of their key at
+    /// `revision`. To bound memory, it reads the file several times, and tracks at most `max_keys` keys each time.
     async fn scan(
         database: &Database,
         compacted: i64,

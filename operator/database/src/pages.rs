@@ -85,7 +85,7 @@ impl Page {
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
-    /// Returns the row at index `at` of a leaf page, and whether its value is a bucket.
+    /// Returns the key-value pair at index `at` of this leaf page, and `true` if the value is a nested bbolt bucket.
     pub(super) fn leaf_row(&self, at: usize) -> Result<(Row, bool), ReadError> {
         let element = PAGE_HEADER_SIZE + at * ELEMENT_SIZE;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);

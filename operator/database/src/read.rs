@@ -12,8 +12,8 @@ use crate::pages::{META_RECORD_SIZE, MetaPage, PAGE_HEADER_SIZE, Page, ReadError
 
 /// Number of bytes of child pages to fetch in one request. At least one page is always fetched.
 const READ_AHEAD_BYTES: u64 = 256 << 10;
-/// The size limit of a page with its overflow pages; a larger page counts as corrupt. etcd recommends values of at most
-/// 10 MiB, and four can share a page.
+/// The maximum size of a page including its overflow pages. A larger page is treated as corrupt. The limit leaves ample
+/// room for four values of 10 MiB, the largest that etcd recommends, in one page.
 const MAX_PAGE_BYTES: u64 = 256 << 20;
 /// Maximum tree depth. No real file is this deep, so a deeper tree is corrupt.
 const MAX_TREE_DEPTH: usize = 24;
@@ -34,7 +34,7 @@ pub struct Database {
 pub struct Bucket {
     pub name: Bytes,
     page: u64,
-    /// The page of an inline bucket, which is stored in the bucket's value.
+    /// The bucket's content, if the bucket is small enough for bbolt to store it inline instead of on its own pages.
     inline: Bytes,
 }
 
@@ -147,7 +147,7 @@ struct CursorLevel {
     page: Page,
     /// Index of the next row or child pointer in `page`.
     next: usize,
-    /// The first blocks of the next child pages, read ahead.
+    /// Prefetched data for the child pages to visit next: each child's first page, without its overflow pages.
     ahead: VecDeque<Bytes>,
 }
 

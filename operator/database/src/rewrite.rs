@@ -1,7 +1,7 @@
 //! Rewrites a database for a restore: rolls it back, replays later writes, and raises the starting revision.
 //!
-//! Invariants: the source is not modified. The output is a complete snapshot with etcd's trailing checksum. The source
-//! is copied twice, because the meta pages come first in the output but are known only at the end.
+//! The source is not modified. The output is a complete snapshot with etcd's trailing checksum. Rewriting takes two
+//! passes: a dry run computes bbolt's meta pages, which must come first in the file, and a second pass writes the file.
 
 use std::{collections::BTreeMap, error::Error, sync::Arc};
 
@@ -23,13 +23,13 @@ use crate::{
 const OUTPUT_BUFFER_BYTES: usize = 8 << 20;
 const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
-/// TTL in seconds for a lease that existed at the target revision but had expired by the time of the snapshot. Its
-/// original TTL is unknown.
+/// The TTL given to a lease that a rollback has to recreate. The lease ended before the snapshot was taken, so the
+/// snapshot does not contain its original TTL.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// The amount added to the last revision to get the restored cluster's starting revision, if `RewriteOptions::begin_at`
-/// is not higher than the last revision. A wrong clock thus cannot lower the revision.
+/// Keeps revisions from going backwards if a wrong clock gives a `RewriteOptions::begin_at` that is not above the last
+/// revision. The restored cluster then starts this far above the last revision instead.
 const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -40,8 +40,8 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// The revision to compact at during a replay: superseded key versions up to it are dropped. If `begin_at` is set,
-    /// all superseded versions are dropped.
+    /// When replaying writes, drops key versions that had been overwritten by this revision. Ignored if `begin_at` is
+    /// set, because all overwritten versions are then dropped.
     pub compact: Option<i64>,
 }
 
@@ -50,11 +50,11 @@ pub struct RewriteOptions {
 pub enum ReplayEntry {
     /// A row of the `key` bucket. Rows must arrive in revision order without gaps.
     Row(Row),
-    /// A lease that subsequent rows refer to.
+    /// A lease that keys in later [`ReplayEntry::Row`] entries are attached to.
     Lease(Lease),
 }
 
-/// Opens a stream of the changes after a snapshot. Called once per copy pass; revisions in the snapshot are skipped.
+/// A function that opens a stream of the writes to replay. Each pass calls it again and skips revisions it already has.
 pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync
@@ -71,10 +71,10 @@ pub enum RewriteError {
         wanted: i64,
         /// The oldest available revision.
         first: i64,
-        /// The newest available revision.
+        /// The newest revision that can be restored.
         last: i64,
     },
-    /// Too many leases would have to be recreated for this target revision.
+    /// Rolling back to this revision would require recreating too many leases that have since expired or been revoked.
     #[error(
         "more than {MAX_TRACKED_LEASES} leases have ended since revision {0}: choose a later revision"
     )]
@@ -103,7 +103,7 @@ pub async fn rewrite(
     rewrite_with_replay(from, None, edit, folder, file).await
 }
 
-/// Like [`rewrite`], but also replays the changes in `later`.
+/// Like [`rewrite`], but also applies the writes made after the snapshot was taken, which `later` supplies.
 pub async fn rewrite_with_replay<'a>(
     from: &'a Database,
     later: Option<&'a ReplaySource<'a>>,
@@ -180,8 +180,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Writes `rows` and `more`, merged in key order. Each row in `more` has a flag that says whether it replaces a row
-    /// of `rows` with the same key.
+    /// Writes `rows` and `more`, merged in key order. If both have the same key, the row from `more` wins if its `bool`
+    /// is true, and the row from `rows` wins otherwise.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
@@ -211,9 +211,9 @@ struct Rewriter<'a> {
     live: Option<(i64, LiveVersions)>,
 }
 
-/// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. If a key was
-/// deleted at exactly the compaction revision, both its last version and the tombstone are kept, because etcd releases
-/// differ in what they keep.
+/// Maps the digest of each key to the revision of its latest version. Like etcd's own key index, this fits in memory.
+/// The second revision is set if the key was deleted exactly at the compaction revision. Both the version and its
+/// tombstone are then kept, because etcd releases differ in which of them they keep.
 type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(version: &KeyAndLease) -> [u8; 16] {
@@ -271,7 +271,7 @@ impl Rewriter<'_> {
         Ok(last.is_some_and(|(last, deleted)| *last == at || *deleted == Some(at)))
     }
 
-    /// Copies all buckets, and returns the meta pages that belong at the start of the file.
+    /// Copies all buckets to `output` (`None` for a dry run). Returns bbolt's meta pages and the starting revision.
     async fn copy_buckets(
         &self,
         output: Option<&mut SnapshotOutput>,
@@ -396,11 +396,11 @@ impl Rewriter<'_> {
     }
 }
 
-/// The granted TTL in seconds, if known, by lease ID. IDs are unsigned to sort like the `lease` bucket's keys.
+/// Maps each lease ID to its granted TTL in seconds, if known. IDs are `u64` to match the `lease` bucket's order.
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
-/// Records in `leases` that the output needs lease `id`, unless `id` is 0 (no lease). Fails if there are too many
-/// leases; the error names the target revision `to`.
+/// Adds lease `id` to `leases`, the leases that the rewritten database must contain. Ignores 0, which means no lease.
+/// Fails if `leases` is full. `to` is the target revision, used only in the error.
 fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
         return Err(RewriteError::Leases(to));
