@@ -1,11 +1,11 @@
 //! Defaults for the etcd options that a spec omits: compaction, quota, snapshot count and hash checks.
 //!
-//! Invariants: a cluster keeps the defaults that it was created with. Compacted history cannot be recovered, and a
-//! database that exceeds a new quota rejects writes.
+//! Invariants: a cluster keeps the defaults that it was created with. Newer defaults could harm it: compaction discards
+//! history for good, and a quota below the database's size blocks writes.
 
 use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_bytes, version::MAX_LEARNERS};
 
-/// The set of etcd option defaults that a cluster was created with.
+/// Selects the default values for etcd options that the spec omits. Fixed when the cluster is created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Defaults {
     /// etcd's own defaults: no compaction, and a 2 GiB quota.
@@ -13,10 +13,10 @@ pub enum Defaults {
     Etcd,
     /// Defaults for unattended operation: one hour of history, a quota based on the volume size, and hash checks.
     Lasting,
-    /// Like `Lasting`, but also limits the history when compaction is by revision.
+    /// The same defaults as `Lasting`, plus a limit of 10,000 kept revisions if the compaction mode is `revision`.
     Bounded,
-    /// etcd's own defaults, to match the external cluster that this one joined. Members with different learner limits
-    /// would disagree on the membership.
+    /// etcd's own defaults, for a cluster that joined an external etcd cluster. All members must have the same limit on
+    /// learners, or they could disagree on the member list.
     Joined,
 }
 

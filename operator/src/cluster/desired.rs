@@ -22,11 +22,11 @@ pub struct Desired {
     pub size: u32,
     /// The etcd version that every member should run.
     pub version: EtcdVersion,
-    /// The reason why the spec's version was rejected, if `version` differs from it.
+    /// Why `spec.version` was rejected. If this is set, `version` is not the version that the spec requests.
     pub version_refused: Option<VersionChangeError>,
-    /// Describes any other parts of the spec that were rejected, and why.
+    /// A message that lists the rejected spec fields, other than the version, with the reason for each.
     pub refused: Option<String>,
-    /// The earlier minor release to downgrade to, once etcd has prepared the members' databases for it.
+    /// The target of a downgrade to an earlier minor release. `None` until etcd has migrated the members' databases.
     pub downgrade: Option<Downgrade>,
     /// The etcd image, including its tag.
     pub image: String,
@@ -43,18 +43,18 @@ pub struct Desired {
     pub defragmentation: Defragmentation,
     /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
-    /// The unparsed value of the maintenance annotation: a time from which maintenance may run outside a window.
+    /// The raw timestamp in the `maintenance-approved-at` annotation, which allows maintenance outside its windows.
     pub approved_at: Option<String>,
     /// Whether the cluster is paused, so that the operator leaves its members unchanged.
     pub paused: bool,
-    /// Members to stop while keeping their pods and volumes, as named by the user.
+    /// Names of the members that the user has fenced: etcd must not run there, but their pods and volumes are kept.
     pub fenced: Vec<String>,
     /// Client TLS settings, or `None` if TLS is disabled.
     pub tls: Option<DesiredTls>,
     pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that members trust, if they use TLS.
     pub accepted: Option<String>,
-    /// Whether the cluster has, or is about to have, external members.
+    /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
     /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
     pub network_policy: Option<NetworkPolicyOptions>,
@@ -107,7 +107,7 @@ pub struct RestoreSource {
     pub is_file: bool,
     /// Whether the source is a member's data directory, whose WAL is also replayed.
     pub is_data_dir: bool,
-    /// Whether `backup` is a literal name, even if it reads `latest`.
+    /// Whether `backup` is always taken as a backup's name, so that `latest` does not mean the newest backup.
     pub by_name: bool,
     /// The point-in-time recovery target, or `None` to restore the backup as it is.
     pub to: Option<RestoreTarget>,
@@ -117,17 +117,17 @@ pub struct RestoreSource {
     pub etcd_version: Option<EtcdVersion>,
     /// For an in-place restore, the ID of the etcd cluster that is replaced.
     pub replaces: Option<String>,
-    /// Whether the data that the restore replaces has not been backed up.
+    /// `true` if no backup holds the current data, which this restore is about to replace.
     pub unsaved: bool,
     /// A directory that an earlier in-place restore left on the first member's volume. Set only if its data was backed
     /// up, so that the directory can be deleted.
     pub backed_up: Option<String>,
-    /// Whether to keep the backup's revisions, so that a drill can compare the data. Other restores start at a higher
-    /// revision, because clients that saw later revisions would otherwise not notice the restore.
+    /// Whether the restored cluster keeps the backup's revision numbers, so that a restore test can compare hashes. If
+    /// not, it starts at a higher revision, so that clients that saw later revisions notice the restore.
     pub exact: bool,
-    /// Whether to test the change log, by restoring the previous backup and replaying the log up to `backup`.
+    /// Whether to test continuous backup: restores the backup before `backup`, then replays the archived writes.
     pub through_log: bool,
-    /// Whether the restore may need decryption keys, for the backup itself or for another file that leads to `to`.
+    /// Whether the backup, or another file needed to reach the recovery target `to`, may be encrypted.
     pub is_encrypted: bool,
     /// The Secret with the decryption keys.
     pub keys: Option<SecretReference>,
@@ -145,7 +145,7 @@ pub struct DesiredTls {
     pub secret: Option<String>,
     /// The cert-manager issuer that signs the server certificate.
     pub issuer: Option<IssuerReference>,
-    /// The reason why client certificates stay required although the spec does not ask for them.
+    /// Set if the operator keeps requiring client certificates against the spec, to protect EtcdUsers. Explains why.
     pub kept: Option<String>,
 }
 
@@ -161,7 +161,7 @@ pub enum PeerListeners {
 }
 
 impl PeerListeners {
-    /// Returns the peer listeners that members need. `peers` is the current state, and `over_tls` the desired one.
+    /// Returns the listeners that members need, given how `peers` connect now and whether TLS is desired (`over_tls`).
     #[must_use]
     pub fn for_transition(peers: PeerConnections, over_tls: bool) -> Self {
         match (over_tls, peers) {

@@ -35,8 +35,8 @@ pub const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
 /// earlier cluster's UID. Only effective before bootstrap.
 pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 
-/// EtcdCluster annotation that requests an in-place restore. The value is the etcd cluster ID and the name of the
-/// EtcdBackup.
+/// EtcdCluster annotation that requests restoring a backup over the running cluster. The value names the etcd cluster
+/// ID to replace and the EtcdBackup to restore.
 pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// EtcdCluster annotation that approves removing external members. The value holds the member IDs and the first segment
@@ -65,9 +65,9 @@ pub struct ClusterIdentity {
     /// cluster.
     pub uid: String,
     pub domain: String,
-    /// Whether peer traffic uses TLS. Member IDs are derived from the initial peer URLs, so this affects them.
+    /// Whether peer URLs use TLS. This affects member IDs, which etcd derives from the initial peer URLs.
     pub secure_peers: bool,
-    /// Overrides the volume name that is derived from the UID, for a cluster that adopted an earlier cluster's PVCs.
+    /// The volume name of an earlier cluster whose PVCs this cluster adopted. If `None`, the name comes from the UID.
     pub volumes: Option<String>,
 }
 
@@ -97,8 +97,8 @@ impl ClusterIdentity {
         (ordinal.to_string() == digits).then_some(ordinal)
     }
 
-    /// Returns the name to display for an external member. Uses `id` if `name` is empty, is a managed member's name, or
-    /// has control or shell characters, which could make part of a message look like a command.
+    /// Returns the name to show for a member that the operator does not manage. Falls back to `id` in hexadecimal if
+    /// `name` is empty, clashes with a managed member, or could inject a command (control or shell characters).
     #[must_use]
     pub fn external_member_name(&self, id: u64, name: &str) -> String {
         let is_taken =
@@ -194,7 +194,7 @@ impl ClusterIdentity {
         ]
     }
 
-    /// Returns the names at which individual members are reached: wildcards under the peer Service, and loopback.
+    /// Returns the host names for reaching a single member: wildcards below the peer Service, and loopback addresses.
     #[must_use]
     pub fn member_dns_names(&self) -> [String; 5] {
         let members = format!("*.{}.{}.svc", self.peer_service_name(), self.namespace);
@@ -220,8 +220,8 @@ impl ClusterIdentity {
         format!("{}{SUFFIX}", self.name[..kept].trim_end_matches('-'))
     }
 
-    /// Name of the volume in the pod, and of the claim template. It carries the cluster's UID, so
-    /// that volumes kept from an earlier cluster of the same name are neither adopted nor deleted.
+    /// Name of the pod's data volume and of the `volumeClaimTemplate`. The name includes part of the cluster's UID, so
+    /// a recreated cluster does not accidentally use or delete its predecessor's PVCs.
     #[must_use]
     pub fn volume_name(&self) -> String {
         let own = || format!("data-{}", self.short_uid());
@@ -322,8 +322,8 @@ impl ClusterIdentity {
         cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
     }
 
-    /// Returns the initial cluster token for restoring `backup`. For an in-place restore, `replaces` is the old cluster
-    /// ID. The token then includes that ID and `backup`, so that each restore gets its own IDs and data directories.
+    /// Returns etcd's `initial-cluster-token` for a restore of `backup`. For an in-place restore, the token includes
+    /// `backup` and the old cluster ID (`replaces`), so that each restore gets new IDs and data directories.
     #[must_use]
     pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
         match replaces {
@@ -332,7 +332,7 @@ impl ClusterIdentity {
         }
     }
 
-    /// Returns the cluster ID and the only member's ID of a cluster restored from `backup`.
+    /// Returns `(cluster ID, member ID)` of the single-member cluster that a restore of `backup` creates.
     #[must_use]
     pub fn restored_ids(&self, backup: &str, replaces: Option<&String>) -> (u64, u64) {
         let member = self.member_id(0, &self.restored_token(backup, replaces));
@@ -340,8 +340,8 @@ impl ClusterIdentity {
     }
 }
 
-/// Returns the DNS domain in a bootstrapped cluster's `status.endpoints`. Members keep their original names, so this
-/// takes precedence over the operator's configured domain.
+/// Returns the DNS domain found in `status.endpoints`, or `None` before bootstrap. Members keep the DNS names that they
+/// started with, so this domain overrides the one that the operator is configured with.
 #[must_use]
 pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
     let status = cluster.status.as_ref()?;

@@ -1,6 +1,6 @@
 //! Emits a log line and a Kubernetes event for each completed action and each state change of a cluster.
 //!
-//! Callers pass only unreported changes. A failure to publish an event never blocks the reconcile.
+//! Callers must not report the same change twice. A failure to publish an event never blocks the reconcile.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
@@ -55,7 +55,7 @@ pub(super) async fn report_transitions(
     }
 }
 
-/// Warns that another operator manages the cluster. This operator does not write the cluster's status.
+/// Logs and publishes a warning event that another operator manages the cluster. Leaves the status untouched.
 pub(super) async fn report_other_operator(
     context: &ReconcileContext,
     cluster: &EtcdCluster,

@@ -64,7 +64,7 @@ const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     request: Duration::from_secs(5),
 };
 
-/// Response time at which the elector switches to [`SLOW_API_TIMINGS`]. It switches back at a quarter of this time.
+/// [`SLOW_API_TIMINGS`] apply once a Lease request takes this long, until one takes less than a quarter as long.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -240,8 +240,8 @@ impl LeaderElector {
         ignore_conflict(self.replace_lease(&object, timings.request).await)
     }
 
-    /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, the
-    /// deadline is shortened before the request is sent, because a request that times out may still be applied.
+    /// Renews the Lease, retrying until the deadline `held.until`. When switching to a shorter Lease duration, moves
+    /// the deadline earlier first, because the API server may apply the request even if the response is lost.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the process was suspended".to_owned();
         let within = held.timings.renew_within;

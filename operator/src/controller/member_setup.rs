@@ -1,7 +1,6 @@
-//! Detects that the members' actual setup (DNS domain, peer TLS, etcd release) differs from the one that the reconcile
-//! assumed.
+//! Detects wrong assumptions about how the members are set up: their DNS domain, peer TLS and etcd release.
 //!
-//! The setup is derived from the members, not from the spec.
+//! These facts come from observing the members, not from the spec.
 
 use jiff::Timestamp;
 
@@ -18,7 +17,7 @@ use crate::{
     validate::{Desired, MemberSetup},
 };
 
-/// Returns the updated member setup if the observation shows that `known` is out of date.
+/// Returns a corrected `MemberSetup` (DNS domain, peer TLS, etcd release) if the members do not match `known`.
 pub(crate) fn detect_setup_change(
     known: &MemberSetup,
     desired: &Desired,
@@ -41,8 +40,8 @@ pub(crate) fn detect_setup_change(
     })
 }
 
-/// Returns the members' actual DNS domain and peer TLS mode if either differs from `desired`. With the wrong domain,
-/// the operator would mistake its members for external ones. A joining member also needs the actual peer URLs.
+/// Returns the members' actual DNS domain and peer TLS mode, if either differs from `desired`. The operator needs both
+/// to recognize its own members by their peer URLs, and to give correct peer URLs to a joining member.
 fn detect_address_change<'a>(
     desired: &'a Desired,
     observed: &'a Observed,

@@ -74,8 +74,8 @@ pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub domain: String,
-    /// The maximum interval between reconciles of a healthy cluster. It bounds the time to detect a quorum loss that
-    /// causes no Kubernetes event, such as frozen etcd processes: by default 15 s, including timeouts.
+    /// The maximum interval between reconciles of a healthy cluster. Some quorum losses, such as frozen etcd processes,
+    /// cause no Kubernetes event. With the default interval, these are detected within 15 s.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,
@@ -84,7 +84,7 @@ pub struct Options {
     pub agent_image: Option<String>,
     /// The `imagePullPolicy` of backup and restore pods, or `None` for the Kubernetes default.
     pub agent_pull_policy: Option<String>,
-    /// Environment variables for backup and restore pods: the proxy settings for backup stores.
+    /// Proxy environment variables that backup and restore pods need to reach the backup store.
     pub agent_variables: BTreeMap<String, String>,
 }
 
@@ -151,9 +151,9 @@ struct ReconcileContext {
     old_crd: CrdCompatibility,
 }
 
-/// The maximum number of clusters that are reconciled concurrently. This bounds connections and memory at startup, when
-/// every cluster is due. It is high enough that a few dozen clusters with an unreachable member, which delays a
-/// reconcile by 2 s, do not starve the others.
+/// The maximum number of clusters reconciled at the same time. The limit bounds connections and memory at startup, when
+/// all clusters need a reconcile. An unreachable member delays a reconcile by 2 s, so the limit is high enough that a
+/// few dozen such clusters do not block the rest.
 const MAX_CONCURRENT_RECONCILES: u16 = 64;
 
 /// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the

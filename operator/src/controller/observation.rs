@@ -1,7 +1,7 @@
-//! Observes a cluster, producing the snapshot from which a reconcile round is planned.
+//! Observes a cluster, producing the snapshot from which the planner decides what to do.
 //!
-//! Members' responses take precedence over recorded state. Two writes that cannot wait for a plan happen here: updating
-//! the owner references of PVCs, and prompting the StatefulSet controller to create missing pods.
+//! What the members report overrides what the status records. This module also makes two writes that are too urgent to
+//! wait for a plan: it updates PVC owner references, and makes the StatefulSet controller create missing pods.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -20,8 +20,8 @@ use crate::{
     resources::{backup::archiver_pod::pod_hash, stateful_set::RENDERING_VERSION},
 };
 
-/// If `written` is a write that the API server rejected, records that in `observed` and returns `true`. A rejection is
-/// reported but does not block the reconcile: an admission policy may be newer than the PVCs, or a webhook may be down.
+/// Returns whether the API server rejected the write, and records the rejection in `observed` for the status. The
+/// reconcile continues despite a rejection, which may come from a new admission policy or a webhook that is down.
 fn record_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
     let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
     let is_refused = rejection.is_some();
@@ -60,8 +60,8 @@ impl ReconcileRound<'_> {
         })
     }
 
-    /// Adds the last written status, the certificates and the corruption verdict to `observed`. If the previous round
-    /// listed the pods from the API server, also replaces the cached pods with those and returns `true`.
+    /// Copies into `observed` the last written status, the certificates and the result of the corruption check. Returns
+    /// `true` if it also replaced the cached pods with pods that the previous round read from the API server.
     fn add_state_from_earlier_rounds(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         observed.certificates = self.certificates.state.clone();
@@ -88,8 +88,8 @@ impl ReconcileRound<'_> {
         observed
     }
 
-    /// Returns `observed` if a plan can be based on it. If the members' setup differs from the assumed one or the pod
-    /// cache is stale, saves the correct setup or pods for the next round and returns `None`.
+    /// Returns `None` if `observed` relied on a stale pod cache or on wrong assumptions about the members (such as
+    /// their DNS domain), and saves the corrected input for the next round. Otherwise returns `observed`.
     async fn discard_if_outdated(
         &mut self,
         observed: Observed,
@@ -113,8 +113,8 @@ impl ReconcileRound<'_> {
         Some(observed)
     }
 
-    /// Updates the PVCs' owner references to match the retention policy. The user may delete the cluster right after
-    /// setting `Retain`, so this runs before any slow step, and applies `Retain` even while the cluster is paused.
+    /// Updates the PVCs' owner references to match the retention policy. Runs before any slow step, because the user
+    /// may set `Retain` and immediately delete the cluster. For that reason, `Retain` also applies while paused.
     async fn apply_retention_policy(
         &self,
         objects: &mut ClusterObjects,
@@ -135,8 +135,8 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Adds the Kubernetes state that the caches lack to `objects`. Returns `true` if pods are missing although the API
-    /// server would admit them.
+    /// Completes `objects` with state that is not cached, read from the API server. Returns `true` if some member pods
+    /// are missing and nothing prevents their creation.
     async fn observe_kubernetes(
         &self,
         objects: &mut ClusterObjects,
@@ -162,7 +162,7 @@ impl ReconcileRound<'_> {
         Ok(can_create_pods)
     }
 
-    /// Prompts the StatefulSet controller to create missing pods, because that controller backs off for minutes.
+    /// Makes the StatefulSet controller retry creating missing pods now. After failures, it would wait for minutes.
     async fn trigger_pod_creation(
         &self,
         objects: &mut ClusterObjects,
@@ -177,8 +177,8 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Returns why this cluster must wait for other clusters before it restarts its members, or `None` if it need not.
-    /// A cluster waits only if an operator upgrade is the sole reason why its pods are outdated.
+    /// After an operator upgrade, clusters take turns restarting their members. Returns why this cluster must wait for
+    /// its turn, or `None` if it may proceed. Restarts caused by a spec change never wait.
     fn rollout_wait_reason(&self, observed: &Observed) -> Option<String> {
         let memory = &self.context.memory;
         let pods = observed.pods.values();

@@ -77,8 +77,8 @@ async fn run_rounds(
     Ok(Requeue::requeue(Duration::ZERO))
 }
 
-/// Rebuilds the desired state from the current objects and runs one round. If `progress` has no certificates yet,
-/// reconciles the certificates instead and asks for the next round immediately.
+/// Recomputes the desired state and runs one observe-plan-execute round. If the certificates have not been reconciled
+/// yet, does only that, and asks for another round immediately.
 async fn prepare_and_run_round(
     followed: &LastValidSpec<'_>,
     context: &ReconcileContext,

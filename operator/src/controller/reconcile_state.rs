@@ -60,7 +60,7 @@ pub(super) struct ReconcileRound<'a> {
     pub(super) desired: &'a Desired,
     pub(super) connections: &'a ConnectionPool,
     pub(super) certificates: &'a Certificates,
-    /// Whether the reconciled EtcdCluster matches the API server's current version. Set on the first check.
+    /// Caches whether the API server still has the spec that this reconcile started from. Empty until first needed.
     pub(super) latest: &'a OnceCell<bool>,
     pub(super) progress: &'a mut ReconcileState,
 }

@@ -31,7 +31,7 @@ fn election_timeout(desired: &Desired) -> Duration {
 }
 
 impl ReconcileRound<'_> {
-    /// Decides when the next round runs, and records the completed action.
+    /// Returns when to run the next observe-plan-execute round, and remembers the action that this round completed.
     pub(super) fn schedule_next_round(
         &mut self,
         plan: &Plan,
@@ -90,8 +90,8 @@ impl ReconcileRound<'_> {
         NextRound::In(settled.unwrap_or_default().max(pause))
     }
 
-    /// Whether a missing quorum may be just a leader election, in which case no outage is reported yet. This holds
-    /// during [`ELECTION_GRACE_PERIOD`], and for the first observation, in case the operator was suspended.
+    /// Whether to delay reporting a quorum loss because a leader election may be in progress. Applies for at least
+    /// [`ELECTION_GRACE_PERIOD`], and always to the first observation, as the operator may have been suspended.
     pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
@@ -107,7 +107,7 @@ impl ReconcileRound<'_> {
     }
 }
 
-/// etcd rejects new members until every voter has been connected for this long (`isConnectedFullySince` in its
+/// How long every voter must have been connected before etcd allows adding a member (`isConnectedFullySince` in etcd's
 /// `server.go`).
 const MIN_VOTER_UPTIME: SignedDuration = SignedDuration::from_secs(5);
 

@@ -19,15 +19,15 @@ use crate::{
     execute::write_status,
 };
 
-/// Time after which the operator tries the full status again, in case the CRD has been upgraded.
+/// How long the operator omits status fields that an outdated CRD rejected, before it tries to write them again.
 const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Tracks when the API server last rejected status fields that the installed CRD lacks.
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
-    /// The last time that the CRD rejected fields that were added after the operator's first release.
+    /// When the API server last rejected a status because the CRD has only the fields of the first operator release.
     later_fields: LastRejection,
-    /// The last time that the CRD rejected the restore and approval fields, but no others.
+    /// When the CRD last rejected just `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals` in a status.
     restore_fields: LastRejection,
 }
 
@@ -37,7 +37,7 @@ impl CrdCompatibility {
         self.later_fields.is_recent()
     }
 
-    /// Records that the API server rejected `status`, and returns a copy without the newest fields, for a retry.
+    /// Returns `status` without its newest fields, to retry after an outdated CRD rejected it. Records the rejection.
     fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         let without_restore = status.clone().without_restore_fields();
         let (refused, reduced) = if without_restore != *status {

@@ -13,8 +13,8 @@ use super::{
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
 impl ReconcileRound<'_> {
-    /// Returns `true` if this reconcile started from a stale status, as after an operator restart with a lagging API
-    /// server. In that case, switches to the current status and relists the pods, because the pod cache is stale too.
+    /// If the cached status was stale, for example after an operator restart, replaces it with the status from the API
+    /// server and returns `true`. Also lists the pods again, because the pod cache is then probably stale too.
     pub(super) async fn reload_status_if_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.recent_live_status(self.cluster);

@@ -1,9 +1,9 @@
-//! Reports stopped members, and the resulting loss of quorum, without waiting for a reconcile that may be blocked.
+//! Reports stopped members and quorum loss in the status from a separate task, because a reconcile may be blocked.
 //!
-//! Uses only the state of the pods, not the health of running members.
+//! Only the state of the pods is used; running members are not queried.
 //!
-//! Invariants: each write has the observed `resourceVersion` as a precondition, and a running reconcile adopts the new
-//! status (`ReconcileRound::report_status`). So an older status never overwrites a newer one.
+//! Invariants: an older status never overwrites a newer one. Each write requires the observed `resourceVersion`, and a
+//! running reconcile continues from the status written here (`ReconcileRound::report_status`).
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -29,8 +29,8 @@ use crate::{
 
 /// Delay before the status is compared with the pods, so that a running reconcile can report the change first.
 const POD_CHECK_DELAY: Duration = Duration::from_millis(100);
-/// Time that a majority must be down before quorum loss is reported. A crashed container restarts in less time, and
-/// until then clients wait instead of failing.
+/// How long a majority of members must be down before the status reports quorum loss. A crashed container restarts
+/// sooner than this, and clients merely wait during such a short gap.
 const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
@@ -118,8 +118,8 @@ fn should_members_run(
     cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 
-/// Writes a status that shows the stopped members, and returns whether it wrote one. Lists the pods from the API
-/// server, and uses the `cached` pods if that fails or takes longer than `limit`.
+/// Updates the cluster's status to show which members have stopped, and returns `true` if it wrote the status. Reads
+/// the pods from the API server, falling back to `cached` on an error or after the timeout `limit`.
 async fn write_stopped_status(
     context: &ReconcileContext,
     seen: &EtcdCluster,

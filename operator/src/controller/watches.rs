@@ -1,7 +1,7 @@
-//! Sets up one watch for each resource kind, feeding both a cache and the controller's queue.
+//! Sets up one watch for each resource kind. Each watch updates a cache and triggers reconciles.
 //!
-//! Built-in kinds are watched only with the operator's label. To save memory, `managedFields` (half of an object) and
-//! most of a pod's spec are dropped on arrival.
+//! Watches of built-in kinds select only objects with the operator's label. To save memory, the caches omit
+//! `managedFields` (half of a typical object) and most of each pod's spec.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -65,7 +65,7 @@ pub(super) struct BackupWatches {
     pub(super) pod_store: Store<Pod>,
 }
 
-/// Creates the watches for EtcdBackups and their pods, and feeds every backup event to `latest`.
+/// Creates the watches for EtcdBackups and their pods. The watches keep `latest` up to date.
 pub(super) fn watch_backups(
     client: &Client,
     options: &Options,
@@ -230,7 +230,7 @@ where
     })
 }
 
-/// Builds an object from its metadata alone. This works because an empty spec always parses.
+/// Builds a placeholder object with `metadata` and an empty spec, for a deleted object that could not be parsed.
 fn object_from_metadata<K>(metadata: &ObjectMeta) -> Option<K>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -244,8 +244,8 @@ where
     serde_json::from_value(object).ok()
 }
 
-/// Returns a watcher configuration with a small page size. Each page is in memory twice, raw and parsed, and listing
-/// all kinds at startup determines the operator's peak memory.
+/// Returns a watcher configuration that lists objects in small pages. This lowers the operator's peak memory, which
+/// occurs during the lists at startup, when each page is held both raw and parsed.
 fn paged_watcher_config() -> watcher::Config {
     watcher::Config::default().page_size(50)
 }
@@ -304,7 +304,7 @@ where
     }
 }
 
-/// Reduces a pod's spec to its node name and container names and images. The template hash reveals other changes.
+/// Saves memory by keeping only the node name and the containers' names and images in a cached pod's spec.
 fn trim_pod_spec(pod: &mut Pod) {
     let spec = pod.spec.take().unwrap_or_default();
     let trim = |it: Container| Container { name: it.name, image: it.image, ..Container::default() };
@@ -349,8 +349,8 @@ fn to_changed_object(metadata: ObjectMeta) -> ChangedObject {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
-/// Logs a watch's errors and drops them, because each watch has its own backoff. If the controller saw the errors, it
-/// would pause all watches after each one, which adds up to minutes when the API server restarts.
+/// Logs a watch's errors and hides them from the controller, since each watch has its own backoff. The controller would
+/// pause all watches after every error, and an API server restart would then stall it for minutes.
 fn drop_watch_errors<K: Send + 'static>(
     stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
 ) -> impl Stream<Item = Result<K, watcher::Error>> + Send + 'static {

@@ -12,8 +12,8 @@ use etcd_client::{PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 use super::{CallFailed, MemberClient, quorum_call};
 use crate::api::Access;
 
-/// An etcd key range `[first, end)`. An empty `end` means the single key `first`; a zero byte means all keys from
-/// `first` on.
+/// An etcd key range `[first, end)`. If `end` is empty, the range is the single key `first`. If `end` is one zero byte,
+/// the range has no upper bound.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRange {
     /// The first key of the range, inclusive.
@@ -94,7 +94,7 @@ impl fmt::Display for AccessChange {
 /// User name and password for a login that is meant to fail. etcd rejects an empty name.
 const PROBE_USER_NAME: &str = "?";
 
-/// Infers from the error of a failed login whether authentication is enabled. Returns `failed` if it shows neither.
+/// Infers from a login error whether etcd authentication is enabled. Returns an inconclusive error unchanged.
 fn infer_auth_enabled(failed: CallFailed) -> Result<bool, CallFailed> {
     let CallFailed::Refused { message, .. } = &failed else {
         return Err(failed);

@@ -33,7 +33,7 @@ pub enum ExitCause {
     DiskFull,
     /// The member lacks permission to read or write its volume.
     NoAccess,
-    /// The cluster has been upgraded to a later minor release than this member runs.
+    /// The member runs an older minor release of etcd than the version that the cluster has been upgraded to.
     LeftBehind,
     /// The member's Raft log has diverged from another member's: they committed different entries.
     Parted,
@@ -61,7 +61,7 @@ const EXIT_PATTERNS: [(&str, ExitCause); 18] = [
 ];
 
 impl ExitCause {
-    /// Classifies a termination message by the first known fragment that it contains.
+    /// Infers the exit cause from a container's termination message. `None` if no known etcd log text is in it.
     #[must_use]
     pub fn of(message: &str) -> Option<Self> {
         EXIT_PATTERNS.into_iter().find(|(text, _)| message.contains(text)).map(|(_, cause)| cause)

@@ -14,12 +14,12 @@ pub const LOGIN_REQUIRED_MESSAGE: &str =
 /// 3.5 and 3.6.
 #[derive(Debug, thiserror::Error)]
 pub enum CallFailed {
-    /// A voter is down or has been connected for less than five seconds.
+    /// etcd rejected a membership change because a voter is down or has been connected for less than five seconds.
     #[error("etcd rejected the change for now: a voter is down or started less than 5 s ago")]
     UnhealthyCluster,
     #[error("etcd rejected the change: the cluster already has the maximum number of learners")]
     TooManyLearners,
-    /// The membership includes a voter that has never started.
+    /// etcd rejected a membership change because one of the voters has never started.
     #[error("etcd rejected the change: a member has not started yet")]
     NotEnoughStarted,
     #[error("etcd rejected the promotion for now: the learner is not in sync with the leader")]

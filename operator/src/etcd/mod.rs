@@ -20,7 +20,7 @@ pub use failure::{CallFailed, LOGIN_REQUIRED_MESSAGE};
 use crate::api::version::EtcdVersion;
 pub use crate::compat::etcd::*;
 
-/// Timeout for calls that need no quorum, and for calls that hang if they do not complete immediately.
+/// Short timeout for calls that a member answers alone, and for calls that either finish at once or hang.
 pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.
 pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,8 +31,8 @@ pub const HASH_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
 pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Result of etcd's `HashKV`. Two hashes, of two members or of a backup and its restored cluster, are comparable only
-/// if both their revisions and their compact revisions are equal.
+/// Result of etcd's `HashKV` call: a hash of the key-value store. Two hashes can be compared only if they have the same
+/// `revision` and the same `compact_revision`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KvHash {
     pub revision: i64,
@@ -64,8 +64,8 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
-    /// Whether this member runs etcd 3.6 or later and is named in a CORRUPT alarm. This does not prove that its data is
-    /// corrupt: see [`Self::has_any_corrupt_alarm`].
+    /// Whether a CORRUPT alarm names this member. Always `false` before etcd 3.6. The alarm does not prove that this
+    /// member is the corrupt one: see [`Self::has_any_corrupt_alarm`].
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {
         let is_recent =
@@ -97,8 +97,8 @@ impl MemberReport {
         self.members_with_alarm("alarm:CORRUPT")
     }
 
-    /// Returns the IDs of the members with this alarm. Every member reports all alarms as `memberID:<decimal>
-    /// alarm:<KIND>`, with whitespace that varies by release. etcd omits an ID of 0, which means no member.
+    /// Returns the IDs of the members that have `alarm`, or 0 for an alarm without a member ID. Parses status errors of
+    /// the form `memberID:<decimal> alarm:<KIND>`, ignoring whitespace, which varies by etcd release.
     fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
         self.normalized_alarms().filter_map(move |text| {
             let member = text.strip_suffix(alarm)?;
@@ -129,7 +129,7 @@ impl MemberReport {
 /// The database fields of a member's `Status` response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DatabaseStatus {
-    /// Bytes in use.
+    /// Bytes of the database file that hold data, excluding free pages (`dbSizeInUse` in the status response).
     pub in_use: i64,
     /// The storage version of the database. Not reported before etcd 3.6.
     pub format: Option<EtcdVersion>,
@@ -154,9 +154,9 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether the member has ever started, which its client URLs show. A name proves nothing, because initial members
-    /// have one before they start. A voter without a name also counts as started: it was promoted from a learner, but
-    /// etcd lost the request that publishes its name and client URLs.
+    /// Whether the member has ever started, judged by whether it has published client URLs. The name is no evidence,
+    /// because initial members have a name before they start. A nameless voter also counts as started: it must have run
+    /// to be promoted from learner, even though etcd lost the request that publishes its name and URLs.
     #[must_use]
     pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
@@ -207,12 +207,11 @@ impl MemberClient {
         Ok((report, database))
     }
 
-    /// Returns the member list with linearizable consistency.
+    /// Returns an up-to-date (linearizable) member list.
     ///
-    /// `etcd-client` requests the list without linearizability, so a linearizable read on the same member comes first.
-    /// Once that returns, the member has applied everything committed before the call, including membership changes
-    /// (Raft thesis, 6.4). The read takes one round trip to the peers; a longer timeout would only delay noticing
-    /// failed members.
+    /// `etcd-client` can only request the member's local list, so this first does a linearizable read on that member.
+    /// After the read, the member has applied all earlier commits, including membership changes (Raft thesis, 6.4). The
+    /// read gets a short timeout: it needs only one round trip, and waiting longer would delay failure detection.
     ///
     /// # Errors
     /// See [`CallFailed`]. An error means that the membership is unknown, never that it is empty.

@@ -45,14 +45,14 @@ use crate::{
     },
 };
 
-/// Where the member list in the applied objects comes from: etcd's membership or, if the membership is unknown, the
-/// last written ConfigMap.
+/// The source of the member list that is written into the Kubernetes objects. The source is etcd if its member list is
+/// known, and otherwise the ConfigMap that the operator last wrote.
 struct MembershipSource<'a> {
     is_from_etcd: bool,
     config: Option<&'a ConfigMap>,
     /// Objects with a conflicting name that the cluster does not own. They are never written.
     unowned: &'a [UnownedObject],
-    /// Whether `config` matches the ConfigMap in the API server. Set by the first check.
+    /// Cached result of [`Executor::is_config_current`]: whether `config` equals the ConfigMap in the API server.
     is_latest: OnceCell<bool>,
 }
 
@@ -237,8 +237,8 @@ impl Executor<'_> {
         basis.is_latest.get_or_try_init(ask).await.copied()
     }
 
-    /// Applies the StatefulSet and returns `true` if no write was needed. A terminating one is skipped, and recreated
-    /// once it is gone.
+    /// Applies the StatefulSet and returns `true` if no write was needed. If the StatefulSet is being deleted, does
+    /// nothing; a later reconcile recreates it.
     async fn apply_stateful_set(
         &self,
         replicas: u32,
@@ -307,8 +307,8 @@ impl Executor<'_> {
         claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
     }
 
-    /// Returns the size for a new PVC: at least that of the existing ones, because the new member receives their
-    /// database. PVCs do not shrink with the spec.
+    /// Returns the size for a new PVC: the largest of the spec's size and the `existing` PVCs' sizes. The user may have
+    /// reduced the size in the spec, but the new member must still fit a copy of the existing database.
     fn new_volume_size<'a>(
         &'a self,
         existing: impl Iterator<Item = &'a PersistentVolumeClaim>,
@@ -317,8 +317,8 @@ impl Executor<'_> {
         sizes.fold(&self.desired.storage_size, quantity::larger)
     }
 
-    /// Creates the members' missing PVCs before the StatefulSet controller does, because its PVCs could be too small or
-    /// lack the owner reference. Only current members get one: any other PVC would look like a removed member's.
+    /// Creates missing PVCs for current members, before the StatefulSet controller creates ones that are too small or
+    /// lack the owner reference. Other ordinals are skipped: their PVCs would look like those of removed members.
     async fn create_missing_pvcs(
         &self,
         plan: &Plan,
@@ -344,8 +344,8 @@ impl Executor<'_> {
             .map(drop)
     }
 
-    /// Creates a PVC unless it exists, and returns whether it was created. `class` is the existing PVCs' StorageClass,
-    /// if any.
+    /// Creates a PVC unless it exists, and returns `true` if it was created. If `class` is `Some`, it overrides the
+    /// spec's StorageClass, so that the PVC matches the existing ones.
     pub(super) async fn create_pvc(
         &self,
         name: String,
@@ -495,8 +495,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Applies `rendered` with server-side apply, unless it was just applied and the cache does not show that yet. If
-    /// `live` has since been deleted, it is not recreated, because the EtcdCluster may be gone too.
+    /// Applies `rendered` with server-side apply. Skips the write if the same one was just made and the cache lags.
+    /// Does not recreate `live` if it has been deleted meanwhile, because the EtcdCluster may have been deleted too.
     async fn server_side_apply<K: Namespaced>(
         &self,
         live: Option<&K>,

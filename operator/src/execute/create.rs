@@ -13,8 +13,8 @@ use crate::{
     resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
 };
 
-/// Creates an object unless it exists, and returns whether it was created. It may exist before the cache shows it, if a
-/// StatefulSet created it or an operator crashed before recording it.
+/// Creates an object unless it exists, and returns `true` if it was created. The cache can lack an existing object, for
+/// example one that a StatefulSet has just created, or that an operator created just before it crashed.
 ///
 /// # Errors
 /// Any API error other than `AlreadyExists`.
@@ -41,7 +41,7 @@ pub(crate) async fn create_from_json<K: Namespaced>(
 }
 
 /// Creates a backup, restore or log archiver pod unless it exists. If the API server rejects the pod, retries without
-/// the CPU and memory requests that the operator added by default. Requests that `members` sets are kept.
+/// the operator's default CPU and memory requests. The user's own requests, given in `members`, are kept.
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,

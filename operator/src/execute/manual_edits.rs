@@ -18,7 +18,7 @@ use crate::{
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
-/// Field values that the API server fills in by default. An omission here is harmless: it only causes an extra dry run.
+/// Default field values that the API server adds. A default missing from this list only costs an extra dry run.
 const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
@@ -45,8 +45,8 @@ fn pod_spec_or_ports(object: &Value) -> Value {
 }
 
 impl Executor<'_> {
-    /// Removes manual additions from `live`, which otherwise matches `desired`. Returns `true` if `live` counts as up
-    /// to date: it has no additions, or a webhook adds them back after every removal.
+    /// Removes the fields and list items that someone added to `live` by hand. Returns `true` if no write is needed,
+    /// for example because nothing was added, or because a webhook restores the additions after every removal.
     pub(super) async fn remove_manual_additions<K: Namespaced>(
         &self,
         live: &K,
@@ -93,8 +93,8 @@ impl Executor<'_> {
         Ok(is_from_webhook)
     }
 
-    /// Replaces the Service's ports or the template's containers with a merge patch. Needed after a port number was
-    /// edited manually: an apply would keep that port and be rejected for its duplicate name.
+    /// Overwrites a Service's ports, or a pod template's containers, with a merge patch. This undoes a manual edit of a
+    /// port number. Server-side apply would keep the edited port too, and fail because two ports share a name.
     pub(super) async fn replace_ports<K: Namespaced>(
         &self,
         live: &K,
@@ -109,8 +109,8 @@ impl Executor<'_> {
         self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
-    /// Records the manually added `nodeSelector` keys that applying `desired` will remove, as an apply replaces the
-    /// whole map. Does nothing if the template hashes differ, because the keys may then be from an old spec.
+    /// Records which manually added `nodeSelector` keys will disappear when `desired` replaces the whole map. Does
+    /// nothing if the pod template has changed too, because the extra keys may then come from an earlier spec.
     pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
@@ -146,7 +146,7 @@ impl Executor<'_> {
     }
 }
 
-/// Whether the JSON value `has` contains fields or list items that are neither in `desired` nor API server defaults.
+/// Whether `has` contains a field or list item that `desired` lacks. Fields with API server defaults are ignored.
 fn has_extra_fields(has: &Value, desired: &Value) -> bool {
     match (has, desired) {
         (Value::Object(has), Value::Object(desired)) => {
@@ -168,7 +168,7 @@ fn is_api_server_default(key: &str, value: &Value) -> bool {
     API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
 
-/// Returns the JSON value `has`, reduced to the fields and keyed list items that the reference value `usual` also has.
+/// Returns a copy of `has` without the fields and list items that `usual` lacks. Items are matched by merge key.
 fn without_additions(has: &Value, usual: &Value) -> Value {
     match (has, usual) {
         (Value::Object(has), Value::Object(usual)) => {

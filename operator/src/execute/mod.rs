@@ -197,7 +197,7 @@ impl Executor<'_> {
         live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))
     }
 
-    /// Reads the EtcdCluster from the API server and returns whether its spec version matches this reconcile's.
+    /// Fetches the EtcdCluster, and returns whether it still exists with the spec that this reconcile started from.
     async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
         live.iter().for_each(|live| self.memory.record_live_cluster(live));
@@ -206,8 +206,8 @@ impl Executor<'_> {
         }))
     }
 
-    /// Connects to the voter that should receive `action`, preferring the leader because it need not forward the
-    /// request. A defragmentation is sent to the member to defragment. A removal is never sent to the member to remove.
+    /// Connects to a voter that can perform `action`, preferring the leader, which saves forwarding the request. For a
+    /// defragmentation, connects to the target member. For a removal, connects to any member but the target.
     async fn connect_for_action(
         &self,
         action: &Action,

@@ -90,8 +90,8 @@ pub struct WriteFailed {
 }
 
 impl WriteFailed {
-    /// Returns the wait reason for the status if the request is invalid, exceeds a quota or is forbidden, so that a
-    /// retry cannot help.
+    /// Returns a wait reason for the cluster's status if retrying the request cannot help, because it is invalid, over
+    /// quota or forbidden.
     #[must_use]
     pub fn permanent_rejection(&self) -> Option<Waiting> {
         permanent_rejection(&self.source).map(|answer| Waiting::KubernetesRefuses {
@@ -100,8 +100,8 @@ impl WriteFailed {
         })
     }
 
-    /// Returns the attempted operation and the API server's message if the API server rejected the request. Returns
-    /// `None` for a conflict or overload, which are transient. An unavailable webhook counts as a rejection.
+    /// Returns a description of the request and the API server's error message. Returns `None` for transient failures:
+    /// no response, a conflict, or overload (429, 503, 504). An unavailable webhook does not count as transient.
     pub(crate) fn non_transient_error(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {

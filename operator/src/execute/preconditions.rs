@@ -71,8 +71,8 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// Rechecks the spec and the remaining members' PVCs before a scale-down. If the check was slow, runs it once more,
-    /// because this process may have been suspended while the user changed the spec or deleted a PVC.
+    /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs. Repeats a
+    /// slow check once, because the operator may have been suspended, which would make the results outdated.
     async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
         let ask = async || {
             let pvcs = self.check_remaining_pvcs(leaving, observed);
@@ -101,8 +101,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Checks that the remaining members keep their PVCs when member `leaving` is removed. A newly started operator's
-    /// cache may miss a deletion.
+    /// Before member `leaving` is removed, checks with the API server that every other member still has its PVC. The
+    /// cache of a newly started operator may still show a deleted PVC.
     async fn check_remaining_pvcs(
         &self,
         leaving: u64,
@@ -144,11 +144,11 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Checks that the pod and PVC that showed the data loss are still the observed ones.
+    /// Confirms with the API server that a member's data is really lost, and that its pod and PVC were not replaced.
     ///
-    /// If the evidence is a termination message, the pod must not have changed at all, because the member may be
-    /// running again. An unreachable volume is confirmed from the PV and the nodes, because the scheduler's message
-    /// does not distinguish a lost node from a zone that temporarily has no node.
+    /// If a termination message showed the loss, any change to the pod fails the check, as the member may be running
+    /// again. If the volume is unreachable, the PV and the nodes are checked too, because the scheduler reports a lost
+    /// node in the same way as a zone that temporarily has no node.
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
@@ -185,8 +185,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Checks that all responding voters except `leaving` still see a leader. Passes without asking them if they were
-    /// observed (at `since`) less than `MAX_OBSERVATION_AGE` ago.
+    /// Checks that every responding voter other than `leaving` still sees a leader. Skips the check if the last
+    /// observation, made at `since`, is newer than `MAX_OBSERVATION_AGE`.
     async fn check_voters_see_leader(
         &self,
         since: Instant,
@@ -209,7 +209,7 @@ impl Executor<'_> {
         Err(DeferReason::Stale("the state of another member"))
     }
 
-    /// Whether the live `remove-members` annotation still lists this external member.
+    /// Fetches the EtcdCluster, and returns whether its `remove-members` annotation still lists the member `id`.
     async fn is_removal_approved(&self, id: u64) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
         let live = live.filter(|it| it.metadata.uid == self.cluster.metadata.uid);
@@ -245,8 +245,8 @@ impl Executor<'_> {
         live.ok().flatten().is_some_and(|live| is_same_undeleted_pvc(&live, &seen.uid))
     }
 
-    /// Whether the member still has no usable PVC. If the user has recreated the PVC, for example from a snapshot, adds
-    /// the operator's labels to it and returns `false`. Without those labels, the cache does not show the PVC.
+    /// Asks the API server whether the member's PVC is still missing, terminating or unbound. A PVC that the user has
+    /// recreated, for example from a snapshot, counts as usable and gets the operator's labels, which the cache needs.
     async fn lacks_usable_pvc(
         &self,
         ordinal: u32,

@@ -1,8 +1,8 @@
-//! Restarts member pods by eviction or deletion, and triggers kubelet and StatefulSet resyncs.
+//! Restarts member pods by eviction or deletion, and prompts the kubelet and the StatefulSet controller to resync.
 //!
-//! Invariants: a rolling update evicts a ready pod instead of deleting it, unless the PodDisruptionBudget never allows
-//! an eviction. The API server then accounts for a concurrent drain that the cache may not show yet. Each change
-//! applies only to the observed pod.
+//! Invariants: a rolling update evicts ready pods, so that the API server takes a concurrent node drain into account
+//! even if the cache lags. It deletes them only if the PodDisruptionBudget can never allow an eviction. A pod that has
+//! changed since it was observed is left alone.
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -47,9 +47,9 @@ impl Executor<'_> {
         self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
     }
 
-    /// Creates the member's new pod as a dry run, so that a running pod is not deleted if Kubernetes would reject its
-    /// replacement. Skipped once any pod has the new template. Quota errors are ignored, because deleting the old pod
-    /// frees quota.
+    /// Before a member's pod is deleted, checks with a dry run that Kubernetes would accept the replacement pod. Skips
+    /// the check if another pod already has the new template. Ignores quota errors, because deleting the old pod frees
+    /// quota.
     pub(super) async fn dry_run_new_pod(
         &self,
         ordinal: u32,

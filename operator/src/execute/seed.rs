@@ -64,7 +64,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Creates the PVC for `ordinal` if the cache does not show it yet. Otherwise creates the seed pod for that PVC.
+    /// Creates member `ordinal`'s PVC or, once the cache shows it, the seed pod that initializes its data directory.
     async fn create_seed_pvc_or_pod(
         &self,
         cluster: &InitialCluster,
@@ -87,8 +87,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Deletes a seed pod. A member may start before the seed has terminated: the seed serves no clients, and the
-    /// member waits for the seed's lock on the database file.
+    /// Deletes a seed pod, which initializes a new member's data directory. The member may safely start while the seed
+    /// pod terminates: that pod serves no clients, and the member waits until the database file is unlocked.
     async fn delete_seed_pod(
         &self,
         ordinal: u32,

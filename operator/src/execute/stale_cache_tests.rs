@@ -19,8 +19,8 @@ use crate::{
     validate::validate,
 };
 
-/// Checks whether member 1 of two may be removed, while the cache does not yet show that the PVC of member `deleted` is
-/// terminating.
+/// Runs the scale-down check for removing member 1 from a two-member cluster. The PVC of member `deleted` is
+/// terminating in the API server, but the cache still shows it as intact.
 async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
     let object = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {"size": 1},

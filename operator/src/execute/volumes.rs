@@ -26,8 +26,8 @@ impl Executor<'_> {
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the volume claim").await
     }
 
-    /// Sets the PV's reclaim policy to `Retain`, and only then marks the PVC as kept, because a marked PVC may be
-    /// deleted. A namespace-scoped operator cannot patch PVs and marks only the PVC.
+    /// Preserves a member's data: sets the PV's reclaim policy to `Retain`, then annotates the PVC as kept. The order
+    /// matters, as an annotated PVC may be deleted. A namespace-scoped operator cannot patch PVs and only annotates.
     pub(super) async fn retain_volume(
         &self,
         ordinal: u32,

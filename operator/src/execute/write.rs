@@ -64,8 +64,8 @@ pub(super) async fn delete_with_grace_period<K: Namespaced>(
     }
 }
 
-/// Applies `status` to the object `name`. Returns `None` if the object no longer exists. To protect a recreated object
-/// of the same name, `metadata` needs a `resourceVersion`: the API server ignores the UID in this request.
+/// Applies `status` to the object `name`, or returns `None` if the object is gone. The API server ignores the UID here,
+/// so `metadata` must have a `resourceVersion` to avoid writing to a new object with the same name.
 pub(crate) async fn write_status<K: Namespaced>(
     objects: &Api<K>,
     name: &str,
@@ -117,7 +117,7 @@ impl Executor<'_> {
         Ok(self.patch_if_unchanged::<K>(name, Patch::Strategic, change, what).await?.map(drop))
     }
 
-    /// Sends a patch of the type `how`, with the preconditions contained in `change`, and returns the updated object.
+    /// Sends `change`, which must include the observed `resourceVersion`, as a `how` patch. Returns the new object.
     pub(super) async fn patch_if_unchanged<K: Namespaced>(
         &self,
         name: String,
@@ -134,8 +134,8 @@ impl Executor<'_> {
         self.handle_write_response("patch", name, &seen, patched.map(Some), what)
     }
 
-    /// Interprets the response to a conditional write. If the object is now changed or gone, records its observed
-    /// `resourceVersion` (`version`) as superseded, so that the operator does not repeat the write from a stale cache.
+    /// Converts the API server's response to a conditional write: a 404 or 409 defers the step. Also remembers
+    /// `version` as outdated if the object has changed or is gone, so that a stale cache cannot repeat the write.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
     fn handle_write_response<K: Namespaced>(
         &self,

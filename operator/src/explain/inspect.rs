@@ -145,8 +145,8 @@ async fn load_stores(client: &Client, namespace: &str) -> Result<Stores, Explain
     })
 }
 
-/// Lists the namespace's EtcdUsers. If that fails, as with a missing CRD or permission, returns an unsynced store. The
-/// running operator's store would be unsynced too.
+/// Lists the namespace's EtcdUsers. If the list fails, for example because the CRD or a permission is missing, returns
+/// an empty store that never becomes ready, just as the running operator would have.
 async fn load_users(client: &Client, namespace: &str) -> Store<EtcdUser> {
     let api: Api<EtcdUser> = Api::namespaced(client.clone(), namespace);
     match api.list(&ListParams::default()).await {

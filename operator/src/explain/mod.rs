@@ -61,12 +61,12 @@ pub struct Explanation {
     pub membership_unknown: Option<String>,
     /// Each member, or each pod when the membership is unknown.
     pub members: Vec<MemberSummary>,
-    /// The voter counts that safety checks use. `None` while the membership is unknown.
+    /// The voter counts from which the planner decides whether quorum is safe. `None` if the member list is unknown.
     pub gate: Option<QuorumSummary>,
     /// The steps that the operator would take next.
     pub next: Vec<String>,
     pub waiting: Option<WaitReason>,
-    /// Name of the planner rule that chose the action or, if there is no action, the reason to wait.
+    /// Name of the planner rule that decided what to do next: either take an action or wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<&'static str>,
     /// Caveats about this explanation, such as checks that were skipped.

@@ -40,22 +40,22 @@ fn retention_args(backup: &EtcdBackup, effective: &SpecForBackups<'_>) -> Vec<St
     rule.into_iter().flatten().collect()
 }
 
-/// Returns `--cluster-since` with the cluster's creation time. The agent uses it to decide whether the EtcdBackup
-/// refers to a stored backup of an earlier cluster with the same name.
+/// Returns the argument `--cluster-since` with the cluster's creation time. The backup pod uses this time to decide
+/// whether to reuse a stored backup that an earlier cluster with the same name left behind.
 fn cluster_since_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
     args.unwrap_or_default()
 }
 
-/// Returns `--only-found` if the backup predates the cluster, so that the agent only looks it up in the store.
+/// Returns `--only-found` for an EtcdBackup older than its cluster: its pod only looks for the stored backup.
 fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }
 
-/// Returns `--recoveries` and, with continuous backup, the log retention in `--log-hours`. The agent records the number
-/// of quorum recoveries, because revisions from before and after a recovery cannot be compared.
+/// Returns the arguments `--recoveries` (the number of quorum recoveries) and, for continuous backup, `--log-hours`
+/// (the log retention). Backups record the number because revisions are not comparable across a quorum recovery.
 fn recovery_history_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args =
@@ -72,8 +72,8 @@ fn encoding_args(cluster: &EtcdCluster) -> Vec<String> {
     compresses.then(|| "--compress".to_owned()).into_iter().chain(recipient_args(options)).collect()
 }
 
-/// For a pre-restore backup, returns the arguments that make the agent check that the restore target is in the store
-/// and can be decrypted, before any member is stopped.
+/// Returns extra arguments for the backup that is taken just before a restore. They make the backup pod verify that the
+/// data to restore exists and can be decrypted, while all members are still running.
 pub(super) async fn restore_preflight_args(
     backup: &EtcdBackup,
     backups: &Api<EtcdBackup>,

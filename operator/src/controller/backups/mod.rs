@@ -74,8 +74,8 @@ pub(super) struct BackupContext {
     pub(super) priority: priority::BackupPriority,
 }
 
-/// Maps a cluster's namespace and name to the backup whose pod was created last, and to the time of that creation. This
-/// keeps a second backup from starting before the cache shows the pod.
+/// For each cluster (namespace and name): which backup most recently got a pod, and when. This prevents a second backup
+/// from starting while the cache does not show that pod yet.
 pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
 const MAX_POD_CACHE_LAG: Duration = Duration::from_secs(10);
@@ -216,8 +216,8 @@ impl BackupContext {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads the backup from the API server, because
-    /// the cache drops the cluster ID of finished backups.
+    /// Whether this is a failed pre-upgrade backup of an etcd cluster that a restore has since replaced. Reads the
+    /// EtcdBackup from the API server, because the cache omits the cluster ID of finished backups.
     async fn is_obsolete_after_restore(
         &self,
         seen: &ObservedBackup<'_>,
@@ -231,8 +231,8 @@ impl BackupContext {
         Ok(live.is_some_and(|it| backup::is_superseded(&ObservedBackup { backup: &it, ..*seen })))
     }
 
-    /// Returns the current etcd cluster ID. Queries the API server if the cached `cluster` and an unfinished `backup`
-    /// have different IDs, because the cache may not show a recent restore.
+    /// Returns the cluster's current etcd cluster ID, normally from the cached `cluster`. If `backup` is unfinished and
+    /// records a different ID, asks the API server instead, because the cache may not show a recent restore.
     async fn cluster_id(
         &self,
         backup: &EtcdBackup,
@@ -250,8 +250,8 @@ impl BackupContext {
         Ok(live.as_ref().and_then(id))
     }
 
-    /// Reserves the cluster for `backup`, because only one backup runs at a time. The error is the name of the backup
-    /// that is already running. A pre-restore backup always succeeds.
+    /// Reserves the cluster for `backup`, so that only one backup runs at a time. Returns `Err` with the name of the
+    /// backup that must run first. A backup taken just before a restore never has to wait.
     fn acquire_backup_slot(&self, backup: &EtcdBackup) -> Result<(), String> {
         if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
             return Ok(());
@@ -383,8 +383,8 @@ impl BackupContext {
         Ok(())
     }
 
-    /// Returns the agent arguments that protect a running drill's backup from pruning. Queries the API server, because
-    /// the cache may not show a new drill.
+    /// Returns backup pod arguments that prevent it from deleting the backup that a drill (restore test) is using.
+    /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill.
     async fn keep_drill_backup_args(
         &self,
         cluster: &EtcdCluster,
@@ -400,8 +400,8 @@ impl BackupContext {
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
 
-    /// Records the backup's request time in an annotation, so that a copy of the EtcdBackup keeps the original time.
-    /// Does nothing if the operator still has the ClusterRole of an earlier release, which forbids the patch.
+    /// Annotates the EtcdBackup with the time at which it was requested, so that this time survives if the object is
+    /// copied. Does nothing if the patch is forbidden, as it is by the ClusterRole of earlier operator releases.
     async fn annotate_request_time(
         &self,
         backup: Arc<EtcdBackup>,
@@ -458,8 +458,8 @@ impl BackupContext {
         }
     }
 
-    /// Cleans up after a finished backup. Runs before the final phase is written, so that an operator that crashes
-    /// between the two steps repeats the cleanup.
+    /// Cleans up after a finished backup. Must run before the status shows the backup as finished, so that the cleanup
+    /// is repeated if the operator crashes.
     async fn finalize_backup(
         &self,
         backup: Arc<EtcdBackup>,
@@ -473,8 +473,8 @@ impl BackupContext {
         }
     }
 
-    /// Deletes the cluster's obsolete scheduled EtcdBackups: those pruned from the store, and failed ones older than
-    /// `backup`.
+    /// Deletes the cluster's scheduled EtcdBackup objects that are no longer useful: those whose data was deleted from
+    /// the store (`pruned`), and those that failed and are older than `backup`.
     async fn delete_obsolete_backups(
         &self,
         backup: &EtcdBackup,
@@ -519,7 +519,7 @@ impl BackupContext {
     }
 }
 
-/// Returns both names that the pod of a backup attempt can have: this release's, and that of earlier operator builds.
+/// Returns the two possible pod names for a backup attempt: in the current format and in the legacy format.
 fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]

@@ -9,7 +9,7 @@ use std::{
 
 use tokio::time::Instant;
 
-/// Time after which a waiting on-demand backup stops blocking scheduled ones. Each retry (every 2 s) resets this time.
+/// An on-demand backup that is waiting to start blocks scheduled backups for this long after each retry (every 2 s).
 const PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
@@ -17,8 +17,8 @@ const PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(in crate::controller) struct BackupPriority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
 
 impl BackupPriority {
-    /// Checks whether the backup `name` may start. An on-demand backup always may, and is recorded as waiting. A
-    /// scheduled backup may not while an on-demand one is waiting; the error is the name of the waiting backup.
+    /// Gives on-demand backups priority. For an on-demand backup, records `name` as waiting and returns `Ok`. For a
+    /// scheduled backup, returns `Err` with the name of the cluster's waiting on-demand backup, if there is one.
     pub(super) fn check_may_start(
         &self,
         cluster: &[String; 2],

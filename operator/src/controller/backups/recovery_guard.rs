@@ -26,7 +26,7 @@ pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
     }
 }
 
-/// Returns the state of a backup pod. A pod that predates a quorum recovery and is still pending counts as failed.
+/// Returns a backup pod's state. A pod is reported as failed if a quorum recovery happened while it was pending.
 pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
     let mut view = agent_pod_view(pod);
     let recorded =

@@ -68,7 +68,7 @@ pub(super) struct IssuanceResult {
 }
 
 impl IssuanceResult {
-    /// Wraps a certificate from a user-provided Secret, for which no issuance is pending.
+    /// Builds the result for a certificate that the user supplied in a Secret. cert-manager is not involved.
     pub(super) fn from_user_secret(own: Result<ExternalCertificate, String>) -> Self {
         Self { own, is_awaited: false, problem: None }
     }

@@ -1,4 +1,4 @@
-//! Detects deleted client Secrets between full certificate reconciles.
+//! Cheaply detects deleted client Secrets, so that they are recreated before the next full certificate reconcile.
 //!
 //! Reads only metadata, which the API server serves from its watch cache.
 

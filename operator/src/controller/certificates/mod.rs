@@ -38,8 +38,8 @@ use crate::{
 use cert_manager::IssuanceResult;
 use missing_secrets::is_client_secret_missing;
 
-/// TLS settings for recreating the members' Secret if it is deleted after the spec has switched TLS off. Members need
-/// certificates until the last member has stopped using TLS.
+/// Fallback TLS settings while TLS is being disabled and the spec no longer has any. Members need certificates until
+/// all have stopped using TLS, so these settings are used to recreate the members' Secret if it is deleted.
 static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
     mode: TlsMode::Preferred,
     client_certificates: false,
@@ -134,9 +134,9 @@ enum CertificateError {
     Retry(kube::Error),
     /// The named object changed since it was read.
     Changed(String),
-    /// A problem that the user must fix.
+    /// A certificate problem that only the user can fix. Holds the message for the user.
     Refused(String),
-    /// cert-manager is about to issue the certificate.
+    /// The certificate does not exist yet, but cert-manager is expected to issue it soon.
     Awaited(String),
 }
 
@@ -281,8 +281,8 @@ impl CertificateReconciler<'_> {
         Ok((certificates, settled))
     }
 
-    /// Keeps the certificates `in_use` while TLS is being disabled. The returned flag is `true` if every running member
-    /// trusts them. A member that started before the certificate Secret was recreated needs a restart to trust them.
+    /// Keeps using the certificates `in_use` while TLS is being disabled. Also returns whether all running members
+    /// trust these certificates. Members started before the Secret was recreated trust them only after a restart.
     async fn keep_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
@@ -362,7 +362,8 @@ impl CertificateReconciler<'_> {
         self.accepted.iter().all(|name| *name == current)
     }
 
-    /// Returns the names of the running members' trusted-CA ConfigMaps that are missing or share no CA with `in_use`.
+    /// Returns the names of the CA bundle ConfigMaps that running members use but that cannot verify the certificates
+    /// `in_use`: either the ConfigMap is missing, or it has none of their CAs.
     async fn unusable_trust_bundles(
         &self,
         in_use: &ActiveCertificates,

@@ -57,7 +57,7 @@ impl CertificateReconciler<'_> {
         )))
     }
 
-    /// Creates the object `rendered` if `seen` is `None`. Otherwise updates it, unless it has changed since `seen`.
+    /// Creates `rendered` if no object was observed (`seen` is `None`). Otherwise patches the observed version.
     pub(super) async fn create_or_update<K: Namespaced>(
         &self,
         seen: Option<&K>,

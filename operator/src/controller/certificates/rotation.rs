@@ -1,6 +1,6 @@
-//! Computes the next certificate rotation step, and checks the members' certificates before a CA is removed from trust.
+//! Computes the next certificate rotation step. Before distrusting a CA, checks that no member still depends on it.
 //!
-//! Invariants: an unreachable member is assumed to present its old certificates, because it may come back with them.
+//! Invariants: an unreachable member is assumed to still use its old certificates, since it may return with them.
 
 use futures::future::join_all;
 use tokio::time::timeout;
@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl CertificateReconciler<'_> {
-    /// Returns the next rotation state. A CA stays trusted while any member presents a certificate that it signed.
+    /// Returns the certificates for the next rotation step. Keeps trusting a CA that a member's certificate needs.
     pub(super) async fn next_rotation_state(
         &self,
         before: &ActiveCertificates,
@@ -31,7 +31,7 @@ impl CertificateReconciler<'_> {
         before.next_step_with_policy(&target, policy)
     }
 
-    /// Whether every member presents client and peer certificates that the CAs in `next` can verify.
+    /// Connects to every member's client and peer port, and returns whether the CAs in `next` verify all certificates.
     async fn trusts_all_member_certificates(
         &self,
         next: &ActiveCertificates,

@@ -47,8 +47,8 @@ impl UserCondition {
 }
 
 impl ReconcileRound<'_> {
-    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` if the spec no longer requires
-    /// client certificates but auth may still be enabled: restarting a member would then lock clients out.
+    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` if members must not restart
+    /// yet: etcd auth may still be on, and restarting them without required client certificates would lock clients out.
     pub(super) async fn reconcile_users(
         &self,
         observed: &Observed,
@@ -106,7 +106,7 @@ impl ReconcileRound<'_> {
         Ok(may_act)
     }
 
-    /// Reports `ClusterPaused` on each EtcdUser that was created or changed during the pause.
+    /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
     async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
         let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
         let has_changed = |user: &&Arc<EtcdUser>| {
@@ -146,7 +146,7 @@ impl ReconcileRound<'_> {
         }
     }
 
-    /// Compares etcd's users with the EtcdUsers and applies the difference. The inner `Err` is a transient failure.
+    /// Changes etcd's users and roles to match the EtcdUsers. Returns `Ok(Err(reason))` after a transient failure.
     async fn sync_etcd_users(
         &self,
         users: &[Arc<EtcdUser>],
@@ -256,7 +256,7 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
         && pods.all(|pod| requires_certs(pod.tls, pod.template.as_ref()))
 }
 
-/// Reads etcd's auth state for the users in `target`, the root and shared users, and users that an operator created.
+/// Reads etcd's users and roles. Covers only the users in `target`, `root`, `client` and operator-created users.
 async fn read_auth_state(
     member: &MemberClient,
     target: &BTreeMap<String, Permissions>,

@@ -31,7 +31,7 @@ const NO_BACKUP_MESSAGE: &str =
     "this cluster has no completed EtcdBackup for a restore drill; create a new backup";
 
 impl Executor<'_> {
-    /// Starts a drill (restore test) of `backup`. Returns `started` on success, or else the status to record instead.
+    /// Starts a drill (restore test) of `backup`. Returns the status to record, which is `started` on success.
     pub(in crate::execute) async fn start_drill(
         &self,
         backup: &str,
@@ -97,8 +97,8 @@ impl Executor<'_> {
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
-    /// Whether `backup` is a scheduled backup of this cluster whose pod may have started without the planner knowing.
-    /// When it applies the retention policy, that pod could delete the backup that the drill (restore test) needs.
+    /// Whether `backup` is an unfinished scheduled backup of this cluster whose pod may already be running. That pod
+    /// deletes old backups, and could delete the one that a new drill (restore test) is about to restore.
     fn could_prune_drill_backup(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
@@ -159,7 +159,7 @@ fn build_drill_cluster(
     drill
 }
 
-/// Returns the etcd version that wrote `backup` if version `than` is too old to read it, as after a downgrade.
+/// If etcd version `than` is too old to restore `backup`, as after a downgrade, returns the version that wrote it.
 fn newer_backup_version(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     than.check_can_restore(made).err().map(|it| it.made)
@@ -177,9 +177,9 @@ fn remove_labels_and_affinity(template: &mut PodTemplate) {
     }
 }
 
-/// Removes settings that could make the drill pod appear as a member of the source cluster: host networking, sidecars
-/// and lifecycle hooks. The last two may register the pod with an external service. Also removes readiness gates, which
-/// may wait for that registration. Ordinary init containers stay, because etcd may depend on them.
+/// Removes settings through which the drill (restore test) pod could receive the real cluster's traffic: host
+/// networking, and sidecars and lifecycle hooks, which may register the pod with an external service. Also removes
+/// readiness gates, which may wait for such a registration. Keeps plain init containers, which etcd may need.
 fn remove_external_exposure(template: &mut PodTemplate) {
     let spec = &mut template.spec;
     spec.remove("hostNetwork");

@@ -1,8 +1,8 @@
-//! Restores a backup onto the first member's volume by managing the restore pod and its PVC.
+//! Restores a backup onto the first member's volume, by managing the restore pod and its PVC.
 //!
-//! Invariants: a volume is never written based on cached state alone, because a stale cache may show a running cluster
-//! as new. Before any pod may use the PVC, the cluster ID is read from the API server and the PVC is patched at its
-//! observed `resourceVersion`.
+//! Invariants: a stale cache never causes a volume to be overwritten, although it may show a running cluster as new.
+//! Before any pod may use the PVC, the operator reads the cluster ID from the API server, and patches the PVC with the
+//! observed `resourceVersion` as a precondition.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -30,7 +30,7 @@ use crate::{
 };
 
 impl Executor<'_> {
-    /// Executes one step of a restore or volume adoption.
+    /// Executes one step of restoring a backup, or of adopting the PVCs of an earlier cluster with the same name.
     pub async fn execute_restore_step(
         &self,
         step: &RestoreStep,
@@ -69,7 +69,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Marks the restored data on member 0's PVC as not reusable, unless the PVC has changed since it was observed.
+    /// Marks member 0's PVC so that the data restored onto it is not used. Fails if the PVC has changed meanwhile.
     pub(in crate::execute) async fn discard_restored_data(
         &self,
         uid: &str,

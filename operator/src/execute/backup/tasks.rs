@@ -24,16 +24,16 @@ use crate::{
 
 /// The result of a backup or drill task, to be recorded in the cluster's status.
 pub(crate) enum TaskResult {
-    /// The backup that was scheduled for this time has been created.
+    /// An EtcdBackup was created for this scheduled time.
     Scheduled(Timestamp),
     /// The new value of `status.backup.drill`.
     Drill(DrillStatus),
-    /// The result of comparing this drill cluster with its backup. `None` after a transient failure.
+    /// The result of comparing a drill (restore test) cluster's data with its backup. `None` after a transient error.
     Compared(Option<DrillStatus>),
     /// The time and message of a failure to create a backup or the log archiver.
     Failed(Timestamp, String),
-    /// A request that the API server rejected, and the server's message. Unlike `Failed`, this is not reported in the
-    /// backup condition, because clusters without backups lack that condition.
+    /// The API server rejected a request: holds the request's description and the server's message. Unlike `Failed`,
+    /// this is not shown in the `BackedUp` condition, which only clusters with backups have.
     Rejected(String, String),
 }
 
@@ -143,8 +143,8 @@ impl Executor<'_> {
         Ok(None)
     }
 
-    /// Annotates a pod so that the kubelet refreshes its configuration. Rate-limited, because the cache may lag or a
-    /// webhook may reject every pod update.
+    /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Skips a recent repeat, which
+    /// would otherwise loop while the cache lags or a webhook rejects pod updates.
     async fn refresh_config(&self, pod: &str, uid: &str) -> kube::Result<()> {
         let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
         if self.memory.is_already_applied(self.cluster, &object, &change, None) {
@@ -155,8 +155,8 @@ impl Executor<'_> {
         self.namespaced_api::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
 
-    /// Creates an EtcdBackup with `why` in an annotation. A backup before a restore goes to the store of the restore
-    /// source; any other goes to the cluster's store.
+    /// Creates an EtcdBackup and records the reason `why` in an annotation. A backup taken before a restore is written
+    /// to the store that the restore reads from. All other backups are written to the cluster's own store.
     async fn create_backup(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match why {

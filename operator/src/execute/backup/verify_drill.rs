@@ -101,8 +101,8 @@ impl Executor<'_> {
     }
 }
 
-/// Compacts the member to `compacted`, the backup's compact revision, and then hashes its keys at `revision`.
-/// Compaction removes extra history that would change the hash. It must come first, because etcd caches hashes.
+/// Compacts the member's history to the backup's compact revision (`compacted`), then hashes the keys at `revision`.
+/// Extra history would change the hash. Hashing before compacting would leave a wrong hash in etcd's cache.
 async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,

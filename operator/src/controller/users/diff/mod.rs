@@ -182,7 +182,7 @@ impl AuthChanges {
         }
     }
 
-    /// Deletes a user and its role. The role goes last because it marks the user as operator-managed.
+    /// Plans deleting a user, then its role. While the role exists, it marks the user as managed by the operator.
     fn remove_user(&mut self, user: &str, found: &AuthState) {
         let role = role_name(user);
         let roles = found.users.get(user);
