@@ -60,8 +60,8 @@ impl<'a> Cluster<'a> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
-    /// Returns the ordinals of members that have started at least once. A learner counts once it passes its startup
-    /// probe, even before it publishes its URLs: it may be promoted at any time, and must not restart without its data.
+    /// Returns the ordinals of the members that have started at least once, and so must never restart without data. A
+    /// learner counts as soon as it passes its startup probe, because from then on it may be promoted at any time.
     pub(super) fn started_ordinals(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
@@ -70,8 +70,8 @@ impl<'a> Cluster<'a> {
         started.map(|(ordinal, _)| *ordinal).collect()
     }
 
-    /// Whether `member` is a voter whose volume is recorded in the status. This covers an initial member that has not
-    /// published its URLs yet, but already has data and may have voted.
+    /// Whether `member` is a voter whose volume is recorded in the status. Such a member has data and may have voted,
+    /// even if it is an initial member that etcd still lists as unstarted.
     pub(super) fn is_seeded(&self, member: &Member) -> bool {
         !member.learner
             && self.observed.recorded_member(member.id).is_some_and(|it| it.volume.is_some())

@@ -1,8 +1,8 @@
 //! Chooses the spec that the pod template and the members' configuration are rendered from.
 //!
-//! An edit that needs restarts is *pending* until the maintenance window opens, and a minor upgrade also until its backup is
-//! complete. Meanwhile the *applied* settings stay in the StatefulSet and the ConfigMap, so that a pod that is evicted or
-//! crashes comes back unchanged. A repair never waits, but it never changes the etcd version either.
+//! A spec edit that needs restarts is *pending* until the maintenance window opens. A minor upgrade also waits for its
+//! backup. Meanwhile the StatefulSet and the ConfigMap keep the *applied* settings, so an evicted pod returns
+//! unchanged. A pending edit that may repair a broken member is applied at once, but the etcd version still waits.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -18,7 +18,7 @@ use crate::{
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
 };
 
-/// If a pod takes longer than this to start, a spec edit that waits for a maintenance window is applied as a repair.
+/// How long a pod may take to start. After that, pending spec edits are applied at once, since they may fix the pod.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The spec that new pods are rendered from.
@@ -28,7 +28,7 @@ pub(crate) enum EffectiveSpec {
     Applied,
     /// The current spec.
     Pending,
-    /// The current spec, except that members stay on this release.
+    /// The current spec, except for the etcd version: members stay on the given release.
     PendingOn(EtcdRelease),
 }
 
@@ -45,8 +45,8 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
     held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
 }
 
-/// Whether the StatefulSet keeps its current pod template instead of getting the one from the spec. Also true for
-/// [`EffectiveSpec::PendingOn`]: the controller then plans again with that variant's etcd release.
+/// Whether the StatefulSet's pod template is left unchanged instead of being rendered from `desired`. Also true if only
+/// the etcd version must wait ([`EffectiveSpec::PendingOn`]): the controller then plans again with the old version.
 pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     choose_spec(desired, observed, now) != EffectiveSpec::Pending
 }
@@ -98,8 +98,8 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
     problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
-/// Whether an approved in-place restore uses a snapshot that is too new for the `running` etcd version to read. The
-/// restore request then also approves the upgrade.
+/// Whether the backup of a requested in-place restore comes from a later etcd minor version than `running`, which
+/// cannot read it. If so, the user's restore request also counts as approval to upgrade etcd.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by =
         in_place::ready_restore_source(desired, observed).and_then(|source| source.etcd_version);
@@ -127,7 +127,7 @@ fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool 
         || observed.pods.iter().any(is_broken)
 }
 
-/// Whether Kubernetes cannot schedule or start the pod. Lost data does not count: no edit brings it back.
+/// Whether the pod has failed to be scheduled or to start in time. False if it lost its data: no spec edit fixes that.
 fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&problem);

@@ -90,10 +90,10 @@ impl Gate {
         Self::check_quorum(self.healthy_count() + 1, self.voter_count() + 1)
     }
 
-    /// Checks that a learner that does not respond yet can be promoted.
+    /// Checks that quorum would survive the promotion of a learner that does not respond to requests yet.
     ///
     /// # Errors
-    /// Fails if the current healthy voters would be no quorum of the larger cluster.
+    /// Fails if the voters that are healthy now would not be a majority after one more voter is added.
     pub fn check_unresponsive_promotion(&self) -> Result<(), QuorumError> {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
@@ -120,10 +120,10 @@ impl Gate {
         !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()
     }
 
-    /// Checks that this voter can be stopped indefinitely.
+    /// Checks that the voter `id` can be stopped indefinitely.
     ///
     /// # Errors
-    /// Fails if it cannot be restarted, or the remaining healthy voters would be no quorum.
+    /// Fails if [`Self::check_restart`] fails, or if the other healthy voters would not be a majority.
     pub fn check_stop(&self, id: u64) -> Result<(), QuorumError> {
         self.check_restart(id)?;
         let healthy = self.healthy_count() - usize::from(self.is_healthy(id));

@@ -123,7 +123,7 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if desired.paused { paused_plan(plan) } else { plan }
 }
 
-/// Reduces a plan for a paused cluster to its status information and the tasks that do not touch members.
+/// Strips `plan` for a paused cluster: keeps only what the status reports, and the tasks that do not affect members.
 fn paused_plan(plan: Plan) -> Plan {
     Plan {
         tasks: plan.tasks.into_iter().filter(|task| !task.affects_members()).collect(),
@@ -162,8 +162,8 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     plan
 }
 
-/// Adds a pod repair to the `plan` of an in-place restore, if it has no other step. This lets a spec edit fix a member
-/// that fails to start.
+/// Adds a pod repair, such as a restart, to an in-place restore's `plan` that has no other step. If the restored member
+/// fails to start, the user can then fix it by editing the spec.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -384,7 +384,7 @@ impl Plan {
         Self { waiting: Some(waiting), ..Self::default() }
     }
 
-    /// Sets the rule name, unless a more specific rule has set it.
+    /// Sets `self.rule`, the name of the planner rule that produced this plan, unless it is already set.
     fn with_rule(self, rule: &'static str) -> Self {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }

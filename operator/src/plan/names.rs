@@ -9,7 +9,7 @@ macro_rules! variant_names {
         impl $type {
             pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),+];
 
-            /// The name of the variant. Unlike `reason`, no two variants share it.
+            /// Returns the variant's Rust name, which is unique within the enum.
             #[must_use]
             pub fn name(&self) -> &'static str {
                 match self {

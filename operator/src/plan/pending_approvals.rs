@@ -1,4 +1,4 @@
-//! The annotations that a plan's waiting reason asks the user to set, as data.
+//! Lists the approval annotations that the operator is waiting for the user to set, in machine-readable form.
 
 use super::{Plan, Waiting};
 use crate::{

@@ -13,7 +13,7 @@ use crate::{
 /// A condition that must still hold immediately before a step is executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Precondition {
-    /// The desired size still requires removing the member with this ID, and the other members keep their PVCs.
+    /// The scale-down that removes the member with this ID is still requested, and no other member's PVC is deleted.
     IsTooMany(u64),
     /// The evidence that the member with this ordinal has lost its data is unchanged.
     IsLost(u32, DataLoss),
@@ -23,7 +23,7 @@ pub enum Precondition {
     OthersAnswer(u32),
     /// The PVC of the member with this ordinal is not being deleted.
     KeepsVolume(u32),
-    /// The PVC of the member with this ordinal is missing or terminating, or is the observed one and has no volume.
+    /// The member with this ordinal has no usable PVC: the PVC is missing, terminating, or still unbound.
     LacksClaim(u32),
     /// The named node accepts new pods.
     IsOpen(String),
@@ -97,8 +97,8 @@ impl Action {
     }
 }
 
-/// Returns the preconditions for adding a learner. If a serving member seems to have no usable PVC, the learner is its
-/// replacement, so the executor must confirm that this is not just a lagging cache.
+/// Returns the preconditions for adding a learner: one `LacksClaim` for each responding member that has no usable PVC
+/// in the cache. The learner would replace such a member, so the executor must confirm that the cache is right.
 fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
@@ -109,8 +109,8 @@ fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     serving.map(precondition).collect()
 }
 
-/// Returns the preconditions for restarting a pod. Its node must accept new pods, unless the pod is already down or a
-/// quorum recovery needs the restart.
+/// Returns the preconditions for restarting a pod. For example, a running pod's node must not be cordoned, unless the
+/// restart is part of a quorum recovery.
 fn restart_preconditions(
     ordinal: u32,
     why: RestartReason,

@@ -1,7 +1,7 @@
 //! The planner's rules for members, in priority order. Each rule is implemented in its own module.
 //!
-//! Invariants: the order is the same with and without quorum. No rule deletes a pod that is the only thing keeping its
-//! member's deleted PVC alive.
+//! Invariants: the order is the same with and without quorum. If a member's PVC was deleted, no rule deletes the
+//! member's pod, because the data would be deleted with it.
 
 use jiff::Timestamp;
 
@@ -169,7 +169,7 @@ pub(super) fn grow_volumes(
     volumes::expand_next_volume(desired, observed).map(|action| (action, GROW_VOLUMES))
 }
 
-/// Reports a spec that cannot be applied, or a conflicting unowned object, when no rule has anything to do.
+/// If no other rule has work, reports a spec that cannot be applied or a name clash with another owner's object.
 fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     let version = desired.version_refused.map(Waiting::VersionRefused);
     let why = desired.refused.clone();

@@ -32,7 +32,8 @@ pub enum Task {
         pod: String,
         uid: String,
     },
-    /// Mark the restored data on the first member's PVC as unusable: it is damaged, or left by a withdrawn `@latest` restore.
+    /// Mark the restored data on member 0's PVC as unusable, so that the next restore downloads the backup again. Used
+    /// if the data is damaged, or if the user cancelled the `@latest` restore that wrote it.
     DiscardRestoredData {
         /// UID of the PVC.
         claim: String,
@@ -63,7 +64,7 @@ pub enum Task {
 pub enum BackupReason {
     /// The backup schedule was due at this time.
     Schedule(Timestamp),
-    /// The log archiver needs a full backup to resume from. Holds the time of its request.
+    /// The log archiver (the continuous backup pod) asked at this time for a full backup to resume from.
     Log(Timestamp),
     /// The backup precedes a change of etcd's minor version.
     Upgrade,

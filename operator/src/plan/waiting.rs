@@ -50,7 +50,7 @@ pub enum Waiting {
     VolumeGoing { member: String },
     /// The cluster has the desired size, but a voter is unhealthy.
     VoterUnhealthy { member: String, why: String },
-    /// A member is fenced (stopped by annotation). Scaling waits, because removing the member would delete its volume.
+    /// The user stopped `member` with the `fenced` annotation. A resize could delete its volume, so resizes wait.
     Fenced { member: String, is_resized: bool },
     /// The user asked to fence (stop) a member, but it is kept running.
     NotFenced { member: String, why: String },
@@ -70,7 +70,7 @@ pub enum Waiting {
         what: String,
         opens: Option<Timestamp>,
         word: String,
-        /// The value of an approval annotation that is not a valid timestamp.
+        /// The value of the `maintenance-approved-at` annotation, if it cannot be parsed as a timestamp.
         unread: Option<String>,
         /// Whether the pending work comes from a spec edit.
         is_edited: bool,
@@ -135,7 +135,7 @@ enum WaitCategory {
     Step,
     /// A normal step that ends once a member's pod is running.
     Start,
-    /// A fault that may end once a member's pod is running.
+    /// A member is unhealthy. Reported as a fault, but may clear by itself once the member's pod is running.
     Unhealthy,
     /// A fault that needs the user's attention.
     Fault,
@@ -178,8 +178,8 @@ impl Waiting {
         matches!(self.describe(|_| ()).1, WaitCategory::Start | WaitCategory::Unhealthy)
     }
 
-    /// Returns the condition reason, the category, and the result of calling `write` on the message. The callback
-    /// avoids formatting for callers that need no message.
+    /// Returns this wait's condition reason, category and message. The message is passed through `write`, so a caller
+    /// that does not need the text can skip formatting it.
     #[expect(clippy::too_many_lines, reason = "one arm for each reason")]
     fn describe<T>(
         &self,

@@ -133,8 +133,8 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
     }
 }
 
-/// Computes the `Ready` condition. It follows the phase, so it causes no extra status writes. A briefly unavailable
-/// member affects only `Degraded`.
+/// Computes the `Ready` condition from the cluster's phase, so that it normally changes in the same status write. One
+/// briefly unavailable member sets `Degraded` but leaves `Ready` true.
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
@@ -390,8 +390,7 @@ fn bootstrap_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Cond
     }
 }
 
-/// Whether the members' data differs and no majority identifies the corrupt member. An identified member is replaced
-/// instead.
+/// Whether a `CORRUPT` alarm is raised, but the operator cannot tell which member is corrupt and so cannot replace it.
 fn has_unattributed_corruption(observed: &Observed) -> bool {
     let is_unclear =
         matches!(observed.corruption, CorruptionVerdict::NotAsked | CorruptionVerdict::Unclear);

@@ -45,8 +45,8 @@ fn is_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Computes `status.guest`. It is true if the cluster has external members, and the managed members either joined them
-/// through `spec.bootstrap.join` or have all left.
+/// Computes `status.guest`: whether the etcd cluster belongs to its external members. True while external members
+/// exist, if the managed members joined them through `spec.bootstrap.join` or no managed member is left.
 pub(super) fn has_joined_external_cluster(
     desired: &Desired,
     observed: &Observed,

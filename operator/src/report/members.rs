@@ -113,9 +113,9 @@ fn member_status(
     }
 }
 
-/// Returns the PVC to record as the member's volume, or `None` to keep the recorded one. If a volume `is_recorded`, a
-/// PVC that is terminating or newer than the container does not replace it. For the first record the PVC's age is
-/// ignored, because the container's start time comes from the node's clock, which may be behind.
+/// Returns the PVC to record in the member's status, or `None` to leave the record unchanged. If a PVC `is_recorded`
+/// already, a PVC that is terminating or newer than the etcd container is ignored. The first PVC is recorded whatever
+/// its age, because a slow node clock can make the container seem older than the PVC.
 fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);
@@ -188,8 +188,8 @@ fn status_from_readiness(
     }
 }
 
-/// Returns the previously reported database size until the real one differs by 10 % and 1 MiB, to avoid a status write
-/// on every reconcile.
+/// Returns the database size to report. Keeps `previous` unless `size` differs from it by at least 10 % and at least 1
+/// MiB, so that the status is not written on every reconcile.
 fn debounce_db_size(size: i64, previous: Option<i64>) -> i64 {
     const MIN_CHANGE_BYTES: i64 = 1 << 20;
     match previous {

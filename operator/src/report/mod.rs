@@ -260,8 +260,8 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
     conditions.any(|condition| condition.type_ == AVAILABLE && condition.status == "True")
 }
 
-/// Whether two statuses are equal apart from the reason and message of `Progressing`. If so, the status write can be
-/// skipped when another step follows immediately. Member changes are never skipped, because later reconciles read them.
+/// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a change need not be written
+/// if another step follows at once. Other changes, such as to the members, must be: later reconciles depend on them.
 #[must_use]
 pub fn differ_only_in_progress(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     are_equal_ignoring(one, other, |status| {
@@ -317,17 +317,17 @@ pub fn invalid_spec_status(
     status
 }
 
-/// Computes `status.recoveries`. A quorum recovery counts once the surviving member runs under its temporary name.
+/// Computes `status.recoveries`. During a quorum recovery, the surviving member's etcd name holds the new count.
 fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
     let under_way =
         members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
     under_way.max().unwrap_or(0).max(previous.recoveries)
 }
 
-/// Computes `status.lostAtIndex`, the highest commit index in the current outage.
+/// Computes `status.lostAtIndex`: the highest commit index that any member has reported since quorum was lost.
 ///
-/// At first it follows the members' reports, because a failing majority may still commit an entry. It stops changing
-/// once the status suggests a recovery to the user, unless the user's approval has expired.
+/// The value can still rise early in the outage, because a failing majority may commit one more entry. It is frozen
+/// once the status suggests a quorum recovery, and updated again if the user's approval of that recovery expires.
 fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
@@ -339,10 +339,10 @@ fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Opti
     known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 
-/// Returns the retention policy that would apply if the user deleted the cluster now, from the PVCs' owner references.
+/// Returns whether deleting the cluster now would delete or retain its PVCs, according to their owner references.
 ///
-/// Without PVCs, it returns the recorded policy or else the spec's. A joined cluster has an ID before it has a PVC, and
-/// a status with an ID but no policy would look as if an older CRD had pruned it.
+/// Without PVCs, falls back to the policy in the status, then in the spec. `None` would be misread: a joining cluster
+/// has an ID before it has PVCs, and an ID without a policy suggests that an outdated CRD pruned the field.
 fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
     let claims = observed.claims.values();
     let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
@@ -380,7 +380,7 @@ fn is_settled(
         && external_members::managed_voter_counts(desired, observed, gate).0 == size
 }
 
-/// Returns the highest etcd version that a member reports. If any member does not respond, `status.version` counts too.
+/// Returns the highest etcd version among the members. `status.version` stands in for members that do not respond.
 fn latest_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reports = members.iter().filter_map(|member| observed.report_of(member.id));

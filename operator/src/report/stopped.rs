@@ -1,6 +1,6 @@
 //! Reports quorum loss from the state of the pods alone, without querying etcd.
 //!
-//! Invariants: this module only makes the status worse. Only a member's own response marks it healthy again.
+//! Invariants: this module only ever marks members as unhealthy. A member is healthy again only once it responds.
 
 use std::collections::BTreeMap;
 

@@ -18,20 +18,20 @@ use crate::{
 /// This is safe: two archivers that run at once do no harm.
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
-/// The minimum age at which an archiver pod that lacks its cloud workload identity is recreated.
+/// How old an archiver pod must be before it is recreated because its cloud workload identity was not injected.
 const OUTDATED_POD_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
 
-/// How long a running archiver may take to become ready after a usable full backup, on top of one upload interval.
+/// How long the archiver gets to become ready after a full backup. The configured upload interval is added to this.
 const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// How many full backups in a row the log archiver may request before the back-off applies. A busy cluster needs two.
+/// How many full backups in a row the log archiver gets without back-off. On a busy cluster it needs two to catch up.
 const MAX_IMMEDIATE_BACKUPS: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// Backups older than this do not increase the back-off.
 const BACKOFF_LOOKBACK: SignedDuration = SignedDuration::from_hours(24);
-/// A full backup does not increase the back-off if the archiver then streamed writes for at least this long.
+/// If the archiver streams writes for this long after a full backup, that backup is left out of the back-off count.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 pub(in crate::plan) fn archiver_task(
@@ -78,8 +78,8 @@ fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool 
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Returns the time at which the archiver became unready, if it seems to wait for a full backup. Its request may have
-/// been lost with its previous pod. It seems to wait if it stays unready despite quorum, and no backup was taken since.
+/// Estimates when the archiver asked for a full backup, in case the request was lost with its previous pod. Returns the
+/// time at which the archiver became unready, if it has stayed unready despite quorum and no backup was taken since.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
@@ -123,8 +123,8 @@ fn request_full_backup(
     Some(Task::BackUp { name, why: BackupReason::Log(requested) })
 }
 
-/// Whether the archiver may still resume from the backup `latest`. A backup created before `requested` may be too old,
-/// so it counts only until the archiver has had time to become ready.
+/// Whether the backup `latest` may still satisfy the archiver's request for a full backup. True if the backup began at
+/// or after the time `requested`. An older backup counts only until the archiver should have become ready with it.
 fn may_resume_from_latest(
     backups: &BackupsView,
     latest: &LatestBackup,

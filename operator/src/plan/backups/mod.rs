@@ -52,8 +52,8 @@ fn stop_restore_task(observed: &Observed) -> Option<Task> {
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
-/// Returns the task that discards restored data, if that data is damaged or belongs to a withdrawn `@latest` restore.
-/// Otherwise the next restore of the same target would reuse the data on the PVC and skip the download.
+/// Returns the task that discards restored data that is damaged, or that a cancelled `@latest` restore left behind. If
+/// the data stayed on the PVC, the next restore of the same backup would reuse it instead of downloading again.
 fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
@@ -90,8 +90,8 @@ fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) ->
     Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
 }
 
-/// Returns the next task of a drill (restore test). A drill starts only once this cluster runs the spec's image. The
-/// drill uses that image too, so a pull failure would otherwise be reported as a bad backup.
+/// Returns the next task of a drill (restore test). A drill starts only once this cluster's pods run the spec's etcd
+/// image. That proves that the image can be pulled; otherwise a pull failure in the drill would look like a bad backup.
 fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
     let (cluster, drill) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
     let end = || {

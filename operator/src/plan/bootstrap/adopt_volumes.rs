@@ -1,7 +1,7 @@
-//! Adopts the PVCs of an earlier cluster with the same name, one at a time.
+//! Adopts the PVCs left behind by a deleted cluster with the same name, one at a time.
 //!
-//! Invariants: no member starts before all PVCs are adopted. The membership is then read from the PVCs until the status
-//! records it. A PVC belongs to one cluster at a time, so the user's approval applies only once.
+//! Invariants: no member starts before all PVCs are adopted. Until the status lists the members, the PVCs define the
+//! membership. The user's approval to adopt cannot be reused, because a PVC belongs to only one cluster at a time.
 
 use crate::{
     api::version::{EtcdVersion, RunningVersions},

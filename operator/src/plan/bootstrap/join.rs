@@ -16,12 +16,12 @@ use crate::{
     validate::Desired,
 };
 
-/// The first 3.5 patch release whose learners fail the readiness probe. With an earlier release, the client Service
-/// would route clients to a learner that waits for the user to approve its promotion.
+/// The oldest etcd 3.5 patch release that can join an existing cluster. In older releases a learner passes the
+/// readiness probe, so the client Service would send requests to a learner whose promotion is waiting for approval.
 const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
-/// The message for a member whose metrics the operator cannot read. It needs the metrics of every voter: any voter may
-/// become the leader, and only the leader's metrics show whether the leader reaches a learner.
+/// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether
+/// the leader can reach a new learner, and any voter may become the leader, so every voter's metrics are required.
 pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, but needs the metrics to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.

@@ -20,8 +20,8 @@ use crate::{
 /// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
 pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
-/// Whether the cluster has been bootstrapped, according to the status or a member's configuration file. During a
-/// restore only the status counts, because a restored member is configured from the start as if it had already run.
+/// Whether the cluster has been bootstrapped: the status has a cluster ID, or a member is configured as part of an
+/// existing cluster. The second test is skipped during a restore, which configures the member that way from the start.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
         || (restored_backup(observed).is_none() && has_existing_cluster_config(observed))

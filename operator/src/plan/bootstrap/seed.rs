@@ -19,20 +19,20 @@ use crate::{
     validate::Desired,
 };
 
-/// How long the bootstrap waits for a scheduled seed pod once a majority of volumes is seeded.
+/// How long to wait for a seed pod that is scheduled but unfinished before bootstrapping with only the seeded majority.
 const SCHEDULED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-/// How long the bootstrap waits for an unschedulable, rejected or failed seed pod once a majority of volumes is seeded.
+/// How long to wait for unschedulable, rejected or failed seed pods before bootstrapping with only the seeded majority.
 const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// The minimum time that a failed seed pod is kept before a retry, so that the user can read its error.
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Extra delay before the operator makes the kubelet resync a seed pod, on top of the delay for a member's pod. A
-/// needless resync would delay the seed pod's deletion by a second.
+/// How much longer a seed pod may seem stuck than a member's pod before the operator makes the kubelet resync it. The
+/// margin avoids needless resyncs, each of which delays the seed pod's deletion by a second.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
-/// A pod that is still terminating this long after its grace period is on an unreachable node.
+/// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
 const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// The next step in the bootstrap of an empty cluster.
@@ -42,7 +42,7 @@ pub enum SeedStep {
     Create { cluster: InitialCluster, ordinals: Vec<u32> },
     /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
     Resync { ordinal: u32 },
-    /// Seed again with fewer members. The others join later, as learners.
+    /// Restart the bootstrap with only this many initial members. The remaining members join later, as learners.
     Limit { members: u32 },
     /// Record the cluster ID and the initial members in the status. `volumes` holds PVC UIDs by ordinal.
     Record { cluster: InitialCluster, volumes: BTreeMap<u32, String> },
@@ -140,9 +140,9 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Shrinks the initial cluster to the seeded volumes, if they are a majority and the other seed pods have timed
-    /// out. Starting the unseeded members too would be unsafe: they could take the nodes that the seeded volumes are
-    /// bound to.
+    /// Continues the bootstrap with fewer members if most volumes are seeded (have a data directory) and the other seed
+    /// pods have timed out. The unseeded members must not start yet: their pods could occupy the nodes that the seeded
+    /// volumes are bound to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));

@@ -23,7 +23,7 @@ const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 pub enum DataLoss {
     /// The PVC is missing, or is not the one on which the member last responded.
     VolumeReplaced,
-    /// The PVC is being deleted. Either no pod uses it, or the member still serves and is replaced first.
+    /// The member's PVC is terminating. If the member still serves from it, a replacement is added before its removal.
     VolumeGoing,
     /// No node can mount the member's volume.
     VolumeUnreachable,
@@ -31,9 +31,9 @@ pub enum DataLoss {
     Said(ExitCause),
     /// The member's data hash differs from the majority's.
     Corrupt,
-    /// The volume was rolled back to before a downgrade, so the member's etcd release cannot read it.
+    /// The volume was reverted to its state before an etcd downgrade, so its data is too new for the member's etcd.
     NewerFormat,
-    /// The member started with its bootstrap configuration on an empty disk.
+    /// The member lost its data and bootstrapped a new, empty cluster.
     #[deprecated = "never reported: members can no longer bootstrap a cluster"]
     BegunAgain,
 }
@@ -58,8 +58,8 @@ impl fmt::Display for DataLoss {
 }
 
 impl DataLoss {
-    /// Whether this evidence proves that the member once had data, even if it never published its URLs. A learner that
-    /// loses acknowledged entries can never start again under its ID.
+    /// Whether this kind of loss proves that the member once had data, even if etcd lists it as unstarted. Such a
+    /// member must be replaced: after losing acknowledged log entries, even a learner cannot restart with its ID.
     pub(in crate::plan) fn proves_member_had_data(self) -> bool {
         let causes = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
         matches!(self, Self::Said(cause) if causes.contains(&cause))
@@ -113,8 +113,8 @@ pub(in crate::plan) fn detect_data_loss(
     }
 }
 
-/// Whether the cluster has quorum and no member runs a later minor release of etcd than `pod`. In that case, a "version
-/// too old" error in `pod` is caused by the data on its volume, not by the other members.
+/// Whether the cluster has quorum and no member runs a later etcd minor version than `pod`. If so, the other members
+/// cannot be why etcd in `pod` fails with a "version too old" error; the cause must be the data on the pod's volume.
 fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberReport| {
@@ -123,7 +123,7 @@ fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
-/// Whether the member's etcd runs on the data of its current PVC. With an empty volume, etcd would have exited.
+/// Whether etcd is running from this member's current PVC. If so, the PVC has data: etcd exits on an empty volume.
 pub(in crate::plan) fn started_from_pvc(observed: &Observed, ordinal: u32) -> bool {
     let Some((pod, claim)) = observed.pods.get(&ordinal).zip(observed.claims.get(&ordinal)) else {
         return false;
@@ -151,9 +151,9 @@ pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
 
 /// Whether the pod's volume is pinned to a node that no longer exists.
 ///
-/// Uses `ClaimView::home` if the operator can read volumes and nodes. Otherwise parses the scheduler's message: the
-/// node is gone if volume affinity rules out every node. An unreachable node is counted under its taint instead. The
-/// wording changed in Kubernetes 1.33.
+/// `ClaimView::home` has the answer if the operator may read PVs and Nodes. Otherwise, the node counts as gone if the
+/// scheduler's message (reworded in Kubernetes 1.33) says that volume affinity rules out every node. A node that is
+/// merely unreachable does not trigger this, because the message lists it under its taint.
 fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     let Some(text) = pod.trouble.as_deref() else { return false };
     match claim.map(|claim| claim.home) {

@@ -1,7 +1,7 @@
-//! Replaces members whose PVC was deleted while they run.
+//! Replaces running members whose PVC was deleted.
 //!
-//! Invariants: Kubernetes keeps such a PVC only while a pod uses it, so no rule restarts that pod. The replacement is
-//! added and promoted before the member is removed, one at a time and never below the desired size.
+//! Invariants: such a member's pod is never restarted, because the PVC disappears with the pod. Members are replaced
+//! one at a time. Each is removed only after its replacement is a voter, so the cluster stays at its desired size.
 
 use super::{
     deleted_claim::{is_claim_deleted, loses_data_with_pod, member_on_deleted_claim},
@@ -55,8 +55,8 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_to_replace(cluster).is_some()
 }
 
-/// Whether the cluster needs a learner beyond the desired size, to replace a member that runs on a deleted PVC.
-/// Unresponsive voters also count as needing a replacement, because their PVCs may be deleted too.
+/// Whether to add a learner beyond the desired size, to replace a voter whose PVC was deleted. One extra member is
+/// allowed for each such voter, and for each unresponsive voter, whose PVC may have been deleted too.
 pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let stays = |(ordinal, member): &(u32, &Member)| {
@@ -66,8 +66,8 @@ pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
     has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
-/// Returns a desired state to reach before scaling to 0, if stopping now would lose the data on a deleted PVC. Its size
-/// is the number of voters with intact PVCs, but at least 1.
+/// Postpones a scale-down to 0 while a member runs on a deleted PVC, because stopping would lose that member's data.
+/// Returns `desired` with its size set to the number of voters whose PVCs are intact (at least 1).
 pub(in crate::plan) fn interim_desired_state(
     desired: &Desired,
     observed: &Observed,
@@ -121,8 +121,8 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// Returns `action`, unless it is a restart that would destroy a member's data on a deleted PVC. Then returns a reason
-/// to wait, or an in-place image update if the pod is not running and its image is outdated.
+/// Blocks a pod restart that would destroy a member's data because its PVC was deleted; other actions pass through.
+/// Instead of that restart, returns a reason to wait, or an in-place image update for a stopped, outdated container.
 pub(in crate::plan) fn guard_deleted_claim(
     desired: &Desired,
     observed: &Observed,
@@ -151,8 +151,8 @@ pub(crate) fn wait_on_deleted_claim(desired: &Desired, observed: &Observed) -> O
 /// A container that has restarted this often is assumed to need a new pod.
 const MAX_CONTAINER_RESTARTS: u32 = 3;
 
-/// Returns advice for the user if a member on a deleted PVC must restart before a replacement can join. The operator
-/// does not restart it, because that destroys its copy of the data.
+/// Returns advice for the user if a member whose PVC was deleted needs a restart before its replacement can join. The
+/// operator leaves that restart to the user, because deleting the pod destroys the member's copy of the data.
 pub(in crate::plan) fn manual_repair_advice(
     desired: &Desired,
     observed: &Observed,

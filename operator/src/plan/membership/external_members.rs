@@ -1,9 +1,8 @@
-//! Rules for external members (those that this operator does not run): reports them, and removes them on the user's
-//! approval.
+//! Reports external members (those that this operator does not run), and removes them when the user approves.
 //!
-//! Invariants: external members count towards quorum, and no other rule touches them. After a [`join`](crate::plan::bootstrap::join),
-//! they keep a quorum of their own until the user approves their removal, so a partition or deleting the EtcdCluster
-//! does not affect them.
+//! Invariants: external members count towards quorum, and no other rule touches them. After this cluster
+//! [joins](crate::plan::bootstrap::join) them, they remain a majority until the user approves their removal. They
+//! therefore keep serving if the managed members are partitioned away or the EtcdCluster is deleted.
 
 use super::{
     external_removal::{removal_command, voter_removal_approval},
@@ -36,8 +35,8 @@ pub(in crate::plan) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
     is_guest && healthy.count() < quorum(cluster.gate.voter_count() + 1)
 }
 
-/// Removes the next external member that the user approved for removal: unhealthy ones first, the leader last. A
-/// healthy one stays until the managed voters are healthy. If all are to leave, it also waits for resizing to end.
+/// Removes the next external member that the user approved for removal: unhealthy members first, the leader last.
+/// Removing a healthy member waits for healthy managed voters and, if no external member is to stay, for any resize.
 pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
@@ -127,8 +126,8 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns advice to repair the network, if the external members of a joined cluster may still be serving. A quorum
-/// recovery would be harmful: the external members would shut down as soon as they reached the managed ones again.
+/// Returns advice to repair the network if this cluster joined external members that may still be serving without it. A
+/// quorum recovery would do harm: the external members would shut down on reconnecting to the recovered cluster.
 pub(in crate::plan) fn partition_advice(
     identity: &ClusterIdentity,
     observed: &Observed,

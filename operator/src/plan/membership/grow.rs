@@ -28,7 +28,7 @@ const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 /// once the voters have been connected for 5 s, so waiting longer would not help.
 const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
-/// Promotes a learner that is ready, removes one that is late or not needed, or returns the reason for waiting.
+/// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.
 pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let desired = cluster.desired;
     let mut first_wait = None;
@@ -89,8 +89,8 @@ fn try_promote(
     }
 }
 
-/// How long the leader takes to give up connecting to a peer. Until then, the leader reports the peer as reachable even
-/// if connections work only from the peer to the leader.
+/// How long the leader's attempt to connect to a new learner takes to time out. Before that, the leader's metrics can
+/// show the learner as reachable even though only the learner can open connections.
 const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Returns why the leader may be unable to reach the learner. etcd does not check this: it would promote a learner that
@@ -118,9 +118,9 @@ fn unreachable_reason(
         .then(|| format!("waiting to confirm that the leader can reach the learner at {url}"))
 }
 
-/// Whether the learner has made no progress for `LEARNER_TIMEOUT`. Uses the pod's age only if the learner's own age is
-/// unknown, because pods get recreated. A learner that is receiving a snapshot or is unschedulable never times out,
-/// because adding it again would not help.
+/// Whether the learner has been waiting for promotion for longer than `LEARNER_TIMEOUT`. If the time at which it was
+/// added is unknown, its pod's age is used. Always false while the learner is receiving a snapshot or its pod is
+/// unschedulable, because removing and re-adding the learner would not help.
 fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
@@ -135,9 +135,9 @@ fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
     Some(since.0)
 }
 
-/// Whether the learner started with the ID of the removed member that had its URL. A new member gets its ID from any
-/// peer's member list, which may be stale. It persists that ID and then exits at every start
-/// (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`).
+/// Whether the learner wrongly took the ID of a removed member with the same peer URL. This happens if it reads its ID
+/// from a peer with a stale member list (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`). The learner stores
+/// the wrong ID and then exits on every start.
 fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let pod = pod.filter(|pod| !pod.running);
@@ -154,9 +154,9 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
 /// Promotes a running learner that does not serve clients yet, if the other voters keep quorum without it. The leader
 /// rejects the promotion if the learner is not in sync.
 ///
-/// A learner that catches up from a snapshot serves only seven seconds later: the entry that publishes its URLs is
-/// inside the snapshot, so it times out and publishes again. From 3.6 on, this happens in every cluster with more than
-/// a hundred entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
+/// This saves seven seconds for a learner that catches up from a snapshot. The snapshot hides the log entry that
+/// publishes the learner's URLs, so the learner times out and publishes again before it serves. Since 3.6, etcd sends a
+/// snapshot once the log has over 100 entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
 fn promote_unresponsive_learner(
     cluster: &Cluster<'_>,
     ordinal: u32,
@@ -173,8 +173,8 @@ fn promote_unresponsive_learner(
     })
 }
 
-/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. Two learners that
-/// started at the same time would each wait for the other's name.
+/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. If both learners
+/// started at once, each would wait for the other to publish its member name.
 fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
@@ -193,8 +193,8 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     steps::add_learner(cluster).into_action()
 }
 
-/// Returns the maximum number of learners that all voters' etcd versions allow; an unknown version allows 1. The target
-/// of a downgrade counts too, because that release would skip a second learner on log replay and so diverge.
+/// Returns how many learners may exist at once: the lowest limit of any voter's etcd version (1 if unknown). A planned
+/// downgrade's version counts too: if it skipped a second learner when replaying the log, the members would diverge.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     if !cluster.others.is_empty() {
         return 1;

@@ -64,8 +64,8 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
-/// Restarts a pod that can never run its member: its PVC was deleted before it ran, or its member has not started yet
-/// and the pod has the previous member's volume or no configuration file.
+/// Restarts a pod in which etcd can never start. That is a pod whose PVC was deleted before it ran, or a new member's
+/// pod that still mounts the previous member's volume or has no configuration file.
 pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
@@ -88,7 +88,7 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
     unusable.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
 
-/// Restarts a pod whose volume is missing while the membership is unknown. This is safe because such a pod cannot run.
+/// Restarts a pod that will never get its volume. Safe even without quorum, because etcd cannot be running in that pod.
 pub(in crate::plan) fn restart_unusable_pod_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -100,8 +100,8 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
 }
 
 /// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after scheduling. The
-/// StatefulSet controller does not provide volumes for existing pods. False if the member responds: it is then running,
-/// even if the kubelet has not reported that yet.
+/// StatefulSet controller does not repair this for an existing pod. Always false if the member responds, which proves
+/// that the pod runs even if the kubelet has not reported that yet.
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck(pod, now));
     let claim = observed.claims.get(&ordinal);

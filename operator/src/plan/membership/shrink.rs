@@ -106,12 +106,12 @@ fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
     cluster.gate.healthy_count() <= size
 }
 
-/// A PVC counts as created for a pod if it is at most this much older than the pod. The StatefulSet controller creates
-/// a PVC just before its pod, or later if the PVC goes missing.
+/// How much older than a pod a PVC may be and still count as created for that pod. The StatefulSet controller normally
+/// creates the PVC just before the pod. A PVC that is newer than the pod always counts.
 const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
-/// Whether a PVC was created for a pod that has never run. Its volume is empty, and the StatefulSet controller would
-/// only recreate it if it were deleted.
+/// Whether `claim` is empty because it was created for `pod`, which has never run. Deleting such a PVC is pointless:
+/// the StatefulSet controller would create it again.
 fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     let made = claim.created.zip(pod.created);
     let for_it = made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_TO_POD_DELAY);
@@ -119,10 +119,9 @@ fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
 }
 
 /// Deletes the PVC of a removed member. The timing depends on the PVC's ordinal:
-///
-/// Above the highest member, the deletion waits until the StatefulSet deletes the pod. Between members, the PVC is
-/// deleted at once, and its pod releases the volume when a new member takes the ordinal. Between members but beyond the
-/// desired size, the PVC stays until the pods above it are deleted.
+/// - Above every member's ordinal: after the StatefulSet has begun to delete the PVC's pod.
+/// - In a gap between members, below the desired size: at once. The volume is freed when a new member fills the gap.
+/// - In a gap, but beyond the desired size: after all pods with higher ordinals are deleted.
 pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(keep) = recover::retain_leftover_volume(cluster) {
         return RuleOutcome::Act(keep);

@@ -5,8 +5,8 @@
 use super::external_removal;
 use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
-/// Adds a learner at the lowest free ordinal. Above the highest member, the previous pod and PVC must be gone first.
-/// Between members there is no such wait, because the old PVC disappears when the pod restarts.
+/// Adds a learner at the lowest free ordinal. If that ordinal is above all members, first waits until any old pod and
+/// PVC there are gone. A gap between members needs no wait: its old PVC disappears when its pod is restarted.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(waiting) = wait_for_down_voter(cluster) {
         return RuleOutcome::Wait(waiting);
@@ -66,8 +66,8 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
         .map(|(ordinal, member)| (ordinal, member.id))
 }
 
-/// Returns a reason to wait if an external voter is down. etcd then rejects new members, and only the user can repair
-/// or remove that voter. A voter is not down if its peers can still reach it.
+/// Returns a reason to delay adding a member if an external voter is down: etcd would reject the addition, and only the
+/// user can repair or remove that voter. A voter that only the operator cannot reach does not count as down.
 fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =

@@ -21,8 +21,8 @@ pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Act
     blocking_pod_action(cluster.observed, &cluster.members.keys().copied().collect())
 }
 
-/// Restarts the pod that blocks the creation of a member's pod, which may be why the cluster has no quorum. The
-/// membership is unknown, so every ordinal with a configuration file counts as a member.
+/// Restarts a stuck pod that keeps the StatefulSet from creating a member's pod, in a cluster without quorum. etcd's
+/// member list is unavailable then, so every ordinal that has a configuration file is assumed to be a member.
 pub(in crate::plan) fn restart_without_quorum(
     desired: &Desired,
     observed: &Observed,

@@ -1,10 +1,10 @@
-//! Skips kubelet back-offs that delay a healthy member: after its container was killed, or its PVC was bound late.
+//! Cuts short two kubelet back-offs that delay a healthy member: after a killed container, and after a late PVC bind.
 //!
 //! The restart back-off is 10 s after a container's second exit and doubles up to 5 min (Kubernetes documentation, "Pod
 //! Lifecycle", container restart policy).
 //!
-//! Invariants: only a container that ran normally and was killed from outside skips it. One that exits by itself or is
-//! OOM-killed would do so again.
+//! Invariants: the restart back-off is skipped only for a container that ran normally and was killed from outside. A
+//! container that exited by itself or ran out of memory would just fail again.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -15,12 +15,12 @@ use crate::{
     validate::Desired,
 };
 
-/// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
+/// Only a container that ran this long may skip its restart back-off. This also limits how often a pod is recreated.
 const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
 /// A container that has not restarted this long after its exit is assumed to be in the kubelet's restart back-off.
 const BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
-/// The age at which a scheduled pod without an IP address is assumed to be in the kubelet's volume back-off. It allows
-/// for the one-second resolution of creation times.
+/// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
+/// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(2);
 /// Exit codes of a process killed by SIGKILL or SIGTERM.
 const KILLED_EXIT_CODES: [i32; 2] = [137, 143];

@@ -35,8 +35,8 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
     files
 }
 
-/// Returns the `updated` configuration file, keeping the fence line of the `live` file if the user still fences the
-/// member. Used while the cluster has no quorum.
+/// Copies the fence line, which keeps etcd from starting, from the `live` configuration file to the `updated` one,
+/// unless the user no longer fences the member. Used while the cluster has no quorum.
 pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,

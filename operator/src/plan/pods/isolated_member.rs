@@ -38,8 +38,8 @@ pub(in crate::plan) fn restart_isolated_voter(
     restart::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
-/// Restarts one isolated voter when a majority is running but has no leader. One restart may be enough, because the
-/// member reconnects to all peers. The rule therefore waits until every pod has run for the isolation timeout.
+/// Restarts one voter if a majority of voters is running but has no leader. The restart reconnects that voter to all
+/// its peers, which may be enough, so the next restart waits until every pod has run for `isolation_timeout`.
 pub(in crate::plan) fn restart_without_quorum(
     desired: &Desired,
     observed: &Observed,

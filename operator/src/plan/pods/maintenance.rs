@@ -17,13 +17,13 @@ pub(crate) fn is_window_closed(desired: &Desired, observed: &Observed, now: Time
     effective_window_state(desired, observed, now) != WindowState::Open
 }
 
-/// Returns the window state, which is always open during a `NOSPACE` alarm because freeing space is a repair.
+/// Returns whether the maintenance window is open. A `NOSPACE` alarm forces it open, because freeing space is urgent.
 fn effective_window_state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
     let is_full = observed.all_reports().any(MemberReport::has_space_alarm);
     if is_full { WindowState::Open } else { window_state(desired, now) }
 }
 
-/// Whether neither a window nor an approval allows maintenance now.
+/// Whether maintenance must wait: no maintenance window is open, and the user has not approved it by annotation.
 pub(in crate::plan) fn is_outside_window(desired: &Desired, now: Timestamp) -> bool {
     window_state(desired, now) != WindowState::Open
 }

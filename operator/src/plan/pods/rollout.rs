@@ -33,8 +33,8 @@ use crate::{
     validate::Desired,
 };
 
-/// How long the cluster must be unavailable before a running but unready member counts as broken. Longer than an
-/// election, a restart or an API server outage.
+/// How long the cluster must be unavailable before a running but unready member counts as broken. Chosen to outlast a
+/// leader election, a member restart or an API server outage.
 const BROKEN_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Restarts a member that is both outdated and broken, without waiting for its turn in the rollout.
@@ -68,15 +68,15 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     }
 }
 
-/// Whether the member's PVC was deleted and does not hold its data. The executor refuses to restart such a pod, so
-/// planning the restart again and again would keep the rule that replaces the member from running.
+/// Whether the member's PVC is terminating and holds none of the member's data. A rollout must skip such a member: the
+/// executor would reject the restart in every reconcile, and the rule that replaces the member would never run.
 fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
         && !deleted_claim::loses_data_with_pod(desired, observed, ordinal)
 }
 
-/// Whether recreating `pod` would change anything. While spec edits are held back from the StatefulSet, it would only
-/// if the pod's template or configuration is outdated, or if the user requested a restart.
+/// Whether recreating `pod` would change anything. Always true unless spec edits are being postponed. In that case,
+/// true only if the pod's template or configuration is outdated, or if the user requested a restart.
 fn would_restart_help(
     desired: &Desired,
     observed: &Observed,
@@ -89,7 +89,7 @@ fn would_restart_help(
         || !effective_spec::keeps_template(desired, observed, now)
 }
 
-/// Restarts a broken member. If spec edits are held back, the new pod uses the StatefulSet's current template.
+/// Restarts a broken member. If spec edits are postponed, does not wait for them to reach the StatefulSet's template.
 fn restart_with_effective_template(
     desired: &Desired,
     observed: &Observed,
@@ -208,7 +208,7 @@ fn is_pod_status_stale(observed: &Observed, ordinal: u32, pod: &PodView) -> bool
     !pod.running && observed.report_by_ordinal(ordinal).is_some()
 }
 
-/// Whether an unready member sees a leader again and has not been unready for long. The leader may depend on its vote.
+/// Whether an unready member is recovering: it has a leader and turned unready only recently. Quorum may need its vote.
 fn is_rejoining(observed: &Observed, member: &Member, pod: &PodView, now: Timestamp) -> bool {
     let report = observed.report_of(member.id);
     let sees_leader = report.is_some_and(|report| report.leader.is_some());
@@ -223,8 +223,8 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
             .is_some_and(|since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT)
 }
 
-/// Returns why a rollout must wait if all members run a later minor version than the spec: a restarted member would
-/// fail to start. Validation can miss this, because the status it reads may predate the last member's upgrade.
+/// Returns why the rollout must wait if it is an unprepared minor downgrade, after which members would fail to start.
+/// Spec validation can miss such a downgrade, because the status may not show yet that all members were upgraded.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -238,7 +238,7 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     (all_upgraded && !is_prepared).then(|| database_format::describe_downgrade_wait(version))
 }
 
-/// Returns the condition to wait for while the backup that precedes a minor version change is incomplete.
+/// Returns text that says what a minor version change is waiting for, if the backup before that change is incomplete.
 pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<String> {
     let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
     Some(format!(
@@ -246,8 +246,8 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
     ))
 }
 
-/// Returns why a minor upgrade must wait if Kubernetes rejects the operator's writes. The operator must be able to
-/// record the new etcd version on the PVCs, because a cluster that later adopts them relies on that record.
+/// Returns why a minor upgrade must wait if the API server is rejecting the operator's writes. The upgrade has to
+/// record the new etcd version on the PVCs, so that a later cluster that adopts these PVCs can check its version.
 fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();
@@ -256,8 +256,8 @@ fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     leaves.then(|| format!("Kubernetes lets the operator {what} ({why})"))
 }
 
-/// Returns the condition to wait for before a healthy member may be restarted or defragmented: every voter must be
-/// healthy, ready and caught up.
+/// Checks that every voter is healthy, ready and caught up, as required before restarting or defragmenting a healthy
+/// member. Returns the first unmet condition as message text, such as "demo-1 is ready".
 pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
     if let Some(id) = cluster.gate.unhealthy_voters().next() {
         let (name, why) = (cluster.member_name(id), cluster.unhealthy_reason(id));

@@ -12,12 +12,11 @@ use jiff::{SignedDuration, Timestamp};
 use super::restart;
 use crate::plan::{Action, Cluster, RestartReason};
 
-/// New members that have not joined after this time are deadlocked. Longer than an empty member takes to start once all
-/// DNS names resolve.
+/// How long new members may run without joining the cluster before they count as deadlocked. An empty member needs less
+/// time than this to start, once all DNS names resolve.
 const JOIN_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
-/// Restarts the deadlocked member with the highest ordinal, which breaks the connections that the others are blocked
-/// on.
+/// Restarts the deadlocked member with the highest ordinal. This closes the connections that block the other members.
 pub(in crate::plan) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let observed = cluster.observed;
     let starting = cluster.members.iter().filter_map(|(ordinal, member)| {

@@ -20,7 +20,7 @@ pub(super) fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetVie
     observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
 }
 
-/// Whether the user requested a restart of the pod and it would be recreated from the same template.
+/// Whether a restart is due only to the user's request, because the pod already matches the StatefulSet's template.
 pub(super) fn is_manual_restart(observed: &Observed, pod: &PodView) -> bool {
     let set = synced_stateful_set(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)

@@ -29,7 +29,7 @@ pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so 
      you have saved the data with `etcdctl snapshot save` or, if that gets no answer, copied \
      `member/snap/db` out of its data dir";
 
-/// A message, and the annotations that its commands set.
+/// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
 pub(in crate::plan) struct Advice {
     pub(in crate::plan) message: String,
@@ -318,7 +318,7 @@ fn backup_store_revisions(observed: &Observed) -> DataCopies {
     }
 }
 
-/// Whether the last revision of the continuous backup is known, or there is no continuous backup.
+/// Whether the operator knows the newest revision in the continuous backup. Also true if continuous backup is off.
 fn is_archived_revision_known(observed: &Observed) -> bool {
     observed.logged_revision.is_some()
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
@@ -337,7 +337,7 @@ fn current_outage_request(target: &str, observed: &Observed, now: Timestamp) -> 
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 
-/// Returns a `restore` annotation for `target` that is valid only for the outage in progress at the time `outage`.
+/// Builds a `restore` annotation for the backup `target`. It expires when the outage ongoing at the time `outage` ends.
 pub(in crate::plan) fn outage_restore_request(
     target: &str,
     observed: &Observed,

@@ -20,8 +20,8 @@ use crate::{
 /// How long quorum must be lost before an approval takes effect, because unresponsive members may come back.
 const MIN_OUTAGE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
-/// Whether a member's configuration has `force-new-cluster`. Other rules must not restart pods then: the flag must be
-/// used only once.
+/// Whether any member's configuration file has `force-new-cluster`. While this is true, only the quorum recovery may
+/// restart pods, because etcd must start with that flag exactly once.
 pub(in crate::plan) fn is_forced_start_configured(observed: &Observed) -> bool {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.any(|file| member_config::forces_new_cluster(file))

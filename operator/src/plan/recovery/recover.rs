@@ -44,10 +44,10 @@ use crate::{
 /// flag, it becomes leader within two seconds.
 const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// If the surviving member does not serve after running this long, it was started without `force-new-cluster`.
+/// How long a recovery's surviving member may run without serving before it is assumed to lack `force-new-cluster`.
 const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
+/// How long a quorum recovery gives the restarted surviving member to become leader and publish its member name.
 const NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
 /// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
@@ -112,8 +112,8 @@ pub(in crate::plan) fn plan(
     }
 }
 
-/// Continues a recovery whose surviving member is configured with `force-new-cluster`. Returns `None` if there is no
-/// such member, or if it has lost its data and the status already marks the approval as used.
+/// Plans the next step of the quorum recovery in progress, if a member is configured with `force-new-cluster`. If that
+/// member has lost its data, the recovery is abandoned (`None`) once the status shows the user's approval as expired.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = configured_survivor(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
@@ -199,7 +199,7 @@ fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
     restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
 }
 
-/// Waits until `status.recoveries` counts the running recovery, so that its approval cannot be used twice.
+/// Waits until `status.recoveries` includes the quorum recovery in progress, which makes the user's approval unusable.
 pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = force_started_member(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
@@ -263,8 +263,8 @@ pub(in crate::plan) fn refresh_survivor_config(
     )
 }
 
-/// Retains the next volume of a member other than the survivor, so that the user can still retrieve writes that the
-/// survivor lacks.
+/// Returns an action that protects one more volume from deletion during a quorum recovery. The volumes of all members
+/// except `survivor` are protected, because they may hold writes that the survivor lacks.
 pub(in crate::plan) fn retain_other_volumes(
     desired: &Desired,
     observed: &Observed,
@@ -285,7 +285,7 @@ pub(in crate::plan) fn retain_other_volumes(
     found.or_else(|| retain_deleted_volume(desired, observed, Some(survivor)))
 }
 
-/// Retains the volume of a deleted PVC, which Kubernetes would delete as soon as the member's pod stops.
+/// Protects the volume behind a terminating PVC. Kubernetes would otherwise delete the volume when its pod stops.
 pub(in crate::plan) fn retain_deleted_volume(
     desired: &Desired,
     observed: &Observed,
@@ -298,8 +298,8 @@ pub(in crate::plan) fn retain_deleted_volume(
     Some(retain_volume(*ordinal, claim))
 }
 
-/// Retains the next volume of a member that a recovery dropped, unless its PVC is already being deleted. This is for
-/// recoveries begun by the first operator release, which did not retain volumes.
+/// Protects one more volume from deletion, among those of the members that a quorum recovery dropped. Only needed for a
+/// recovery begun by the first operator release, which did not protect them. Terminating PVCs are skipped.
 pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
@@ -318,8 +318,8 @@ pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action 
     Action::KeepVolume { ordinal, uid: claim.uid.clone(), volume }
 }
 
-/// Returns the current configuration files without bootstrap flags and with the desired settings, because pods are also
-/// recreated without quorum. A file that is missing, invalid or from a finished recovery is rebuilt from the status.
+/// Returns the members' configuration files for pods that are recreated during an outage. Each file loses its bootstrap
+/// flags and gets the desired settings. Missing, invalid and `force-new-cluster` files are rebuilt from the status.
 fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();
     files.retain(|name, file| {

@@ -1,8 +1,8 @@
 //! Aborts an in-place restore whose first member does not start, and returns to the cluster's previous data.
 //!
-//! Invariants: a restore is aborted only at the user's request, and only while Kubernetes reports that the first member
-//! is not running. The previous members start only after its pod is gone and the status records the abort, because a
-//! stale cache may not show a pod that was just created.
+//! Invariants: a restore is aborted only at the user's request, and only while the restored member is not running. The
+//! old members start only after the restored member's pod is gone and the status records the abort. Checking the pod
+//! alone is not enough, because a stale cache may not show a pod that was just created.
 
 use crate::{
     api::{RestorePhase, legacy_messages},
@@ -30,7 +30,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
     })
 }
 
-/// Whether the user has withdrawn a restore whose first member does not run.
+/// Whether an in-place restore is being aborted: the user cancelled it while the restored member was not running.
 pub(crate) fn is_reverting(desired: &Desired, observed: &Observed) -> bool {
     has_restore_started(&desired.identity, observed)
         && is_abort_requested(observed)

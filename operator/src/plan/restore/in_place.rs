@@ -1,9 +1,9 @@
-//! Plans an in-place restore: stops the members and replaces the cluster's data with a backup. [`restore`] writes the
-//! data to the volume.
+//! Plans an in-place restore, which stops the members and replaces their data with a backup (written by [`restore`]).
 //!
-//! Invariants: no member stops before the source is usable and the current data is backed up. The old data stays on the
-//! volumes until the restored member serves, and permanently if the user skips that backup. Until then, removing the
-//! annotation restarts the old cluster. The restored cluster has new IDs, so old members cannot rejoin it.
+//! Invariants: no member stops until the backup is known to be usable and the current data is backed up. Until the
+//! restored member serves, the old data stays on the volumes, and removing the `restore` annotation restarts the old
+//! cluster. If the user skips backing up the old data, it is kept permanently. The restored cluster has new IDs, so old
+//! members cannot rejoin it.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -99,14 +99,14 @@ pub(in crate::plan) fn plan(
     }))
 }
 
-/// Whether member 0 is already configured as the restored member, but does not serve yet.
+/// Whether an in-place restore has configured member 0 to run on the restored data, but there is no quorum yet.
 fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
     lost_data::configured_restore_ids(desired, observed).is_some()
         && !observed.membership.is_quorum_confirmed()
 }
 
-/// Stops all members. If the restored member failed to start, also puts the old configuration back, so that the user
-/// can still withdraw the restore.
+/// Stops all members for an in-place restore. If this is a retry after the restored member failed to start, also
+/// reverts the configuration files to the old cluster's, so that the user can still cancel the restore.
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     let is_retry = awaits_restored_member(desired, observed);
     let config = Some(recover::config_from_status(desired, observed))
@@ -114,8 +114,8 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     Plan { config, replicas: Some(0), ..restore::restoring_plan(None, None, false) }
 }
 
-/// Returns the precondition that no PVC is being deleted, if `plan` stops a serving cluster for a restore. The executor
-/// must confirm it, because the caches may not show a deletion yet.
+/// Returns [`Precondition::MayStop`] (no PVC is being deleted) if `plan` stops a cluster with quorum for a restore. The
+/// executor checks this with the API server, because the operator's cache may not show a PVC deletion yet.
 pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
@@ -162,8 +162,8 @@ pub(in crate::plan) fn ready_restore_source<'a>(
     (is_for_this && may).then_some(source)
 }
 
-/// Returns why the restore cannot proceed, if anything blocks it. Some checks are skipped once the members have
-/// stopped, because a failure then would only restart the members needlessly.
+/// Returns the reason, if any, why the in-place restore cannot proceed. Checks that matter only before stopping the
+/// members, such as for fenced members, are skipped afterwards: failing them would needlessly restart the cluster.
 fn blocking_reason(
     desired: &Desired,
     observed: &Observed,
@@ -247,8 +247,8 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Describes a pod that must be gone before the restore can proceed. Terminating pods, which may be on a lost node, are
-/// ignored if too few pods remain for a quorum. Member 0's pod always counts: its volume receives the backup.
+/// Returns a message that names a pod whose deletion the restore is waiting for. Terminating pods may be stuck on a
+/// lost node, so they are ignored once they cannot form a quorum. Pod 0 is never ignored: the restore needs its volume.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum(voters.count());

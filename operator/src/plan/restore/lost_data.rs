@@ -1,7 +1,7 @@
-//! Handles an in-place restore whose only member loses its data before the status has the new cluster ID.
+//! Handles the restored member losing its data during an in-place restore, before the status has the new cluster ID.
 //!
-//! The member may have served clients while the operator was down. Restoring again would roll back their writes without notice,
-//! so it needs a new request. That request names the creation time of the member's pod, and therefore counts only once.
+//! The member may already have accepted writes while the operator was down, and repeating the restore would silently
+//! undo them. The user must therefore send a new request, which names the pod's creation time so that it works once.
 
 use jiff::Timestamp;
 
@@ -53,12 +53,12 @@ pub(in crate::plan) fn wait_for_new_request(
     })
 }
 
-/// Whether the restored data is lost, and the user has asked to restore it again.
+/// Whether member 0 lost its data during an in-place restore, and the user has requested that the restore be repeated.
 pub(in crate::plan) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool {
     detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_retry_request(observed, pod))
 }
 
-/// Returns the cluster ID and member ID of the restored cluster, if member 0 is configured with that member ID.
+/// Returns the new cluster ID and member ID of an in-place restore, once member 0's configuration file uses them.
 pub(in crate::plan) fn configured_restore_ids(
     desired: &Desired,
     observed: &Observed,
@@ -78,7 +78,7 @@ fn restore_source(observed: &Observed) -> Option<&RestoreSource> {
     observed.restore.as_ref()?.source.as_ref().ok()
 }
 
-/// Returns the source of the restore and the member's pod, if the member was started and its data is gone.
+/// Detects that member 0 has lost its restored data. If so, returns the backup that was restored, and the member's pod.
 fn detect_lost_restore<'a>(
     desired: &Desired,
     observed: &'a Observed,
@@ -104,8 +104,8 @@ fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == retry_request_time(observed, pod)
 }
 
-/// Returns the timestamp that a request to retry the restore must contain: the pod's creation time, or the outage's
-/// start if that is later. With clock skew, the creation time alone could seem to refer to an earlier outage.
+/// Returns the timestamp that the user must put in a request to retry the restore. This is the pod's creation time, but
+/// never before the current outage began: with clock skew, the request would seem to belong to an earlier outage.
 fn retry_request_time(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -80,8 +80,8 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
 }
 
-/// Records a new cluster's ID once its PVC has the restored data, before any member starts. A later loss of the volume
-/// is then reported. Without the ID, the operator would restore again and silently drop acknowledged writes.
+/// Records the ID of a cluster created from a backup, after the data is restored and before any member starts. If the
+/// volume is lost later, the ID keeps the operator from restoring again, which would silently drop acknowledged writes.
 fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let backup =
         bootstrap::restored_backup(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
@@ -187,7 +187,7 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
     }
 }
 
-/// Whether `claim` is marked as restored from `backup`, in place of the cluster with the ID `replaces`.
+/// Whether `backup` was restored onto `claim`. `replaces` is the ID of the cluster that the restore replaced, if any.
 pub(super) fn has_restored_backup(
     claim: &ClaimView,
     backup: &String,
@@ -202,7 +202,7 @@ fn retry_delay(observed: &Observed, finished: Option<Timestamp>) -> SignedDurati
     (took.unwrap_or_default() / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)
 }
 
-/// A pod that is still terminating this long after its grace period is on an unreachable node.
+/// How long a restore pod may keep terminating after its grace period before its node is reported as unreachable.
 const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// Returns a plan that reports a restore pod stuck terminating on an unreachable node. It blocks the volume until it is

@@ -1,7 +1,7 @@
 //! The life cycle of an in-place restore request: it starts, is rejected, or expires.
 //!
-//! A restore rolls back every write since its target. A request that did not start when the user expected it must therefore
-//! never start later. `status.restore` keeps a rejection until the annotation is removed or changed.
+//! A restore undoes all writes made after its backup, so a forgotten request must never start unexpectedly later.
+//! `status.restore` therefore remembers a rejection until the user removes or changes the `restore` annotation.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -16,15 +16,15 @@ use crate::{
     validate::Desired,
 };
 
-/// The time that the user has to fix a problem that blocks a restore request, such as a volume that is too small.
+/// How long a restore request may stay blocked, for example by a volume that is too small, before it expires.
 const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
-/// The maximum time that a restore request may stay pending. Covers the pre-restore backup, which is retried for an
-/// hour, and a paused cluster.
+/// How long a restore request may wait to start before it expires. Long enough for the pre-restore backup, which is
+/// retried for an hour. The limit also applies while the cluster is paused.
 const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
-/// How far the outage start in a restore request may differ from the one in the status. They can differ because the
-/// operator may recommend the request before the status records the outage.
+/// A restore request can name the start time of the outage that it is for. This is how far that time may differ from
+/// the one in the status, because the operator may suggest the request before the status records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 pub(crate) fn current_request_status(observed: &Observed) -> Option<&RestoreStatus> {

@@ -10,7 +10,7 @@ pub(in crate::plan) fn describe_downgrade_wait(to: EtcdVersion) -> String {
     format!("every database has the format of {}.{}", to.major, to.minor)
 }
 
-/// Returns the storage format of a member's database, if any database is too new for etcd `version` to start on.
+/// Returns the storage version of the first member database that is too new for etcd `version` to open, if any.
 pub(in crate::plan) fn too_new_storage_version(
     observed: &Observed,
     version: EtcdVersion,

@@ -62,9 +62,9 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     })
 }
 
-/// Whether all databases are converted, so that members may restart on the earlier release. Until the pod template has
-/// that release, every member must respond. After that, an unresponsive member (or a lost quorum, with one or two
-/// members) is assumed to be restarting.
+/// Whether every database has been converted to the older etcd release's format, so that the downgrade's restarts can
+/// proceed. Before the pod template changes to that release, every member must also respond. Afterwards, unresponsive
+/// members are assumed to be restarting, which in a cluster of one or two members also interrupts quorum.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {

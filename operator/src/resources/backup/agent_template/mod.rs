@@ -80,8 +80,8 @@ fn selector_match_counter(
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
-/// Returns the labels for an agent pod that may become ready. They omit every label by which a user's Service could
-/// select members. Returns `None` if the members' anti-affinity would keep a pod with these labels off their nodes.
+/// Returns the labels for a backup agent pod that is allowed to become ready: none that a user's Service could use to
+/// select members. Returns `None` if, with these labels, anti-affinity would keep the pod off the members' nodes.
 pub(super) fn labels_for_ready_pod(
     template: &PodTemplate,
     own: Labels,
@@ -197,8 +197,8 @@ pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
     json!({"requests": requested.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
-/// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
-/// Returns `None` if `members` specifies both CPU and memory, because the pod then has no default requests.
+/// Removes from `pod` the CPU and memory requests that the operator added as defaults, so that the namespace's defaults
+/// apply. Returns `None` if there are none to remove, because `members` specifies both CPU and memory.
 pub(crate) fn without_default_requests(
     pod: &Value,
     members: &ResourceRequirements,
@@ -217,11 +217,11 @@ pub(crate) fn without_default_requests(
     (!defaults.is_empty()).then_some(pod)
 }
 
-/// Returns the members' resources, with enough ephemeral storage for a snapshot of the given size. The members' own
-/// limit would get the pod evicted.
+/// Returns the resources for a backup agent pod: those of the members, with enough ephemeral storage for a snapshot of
+/// `snapshot` bytes. With the members' own storage limit, the kubelet would evict the pod.
 ///
-/// Nothing is added if the members specify no ephemeral storage: some nodes do not track it and reject any request, and
-/// a namespace may have a limit that the request would exceed.
+/// No storage is requested if the members specify none: nodes that do not track ephemeral storage reject any such
+/// request, and the request could exceed a limit of the namespace.
 #[must_use]
 pub fn with_snapshot_storage(
     members: &ResourceRequirements,
