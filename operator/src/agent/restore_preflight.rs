@@ -1,8 +1,8 @@
-//! The preflight check for an in-place restore, run by the backup that precedes it. Verifies that the store can reach
-//! the restore target and that the keys decrypt every file needed.
+//! Checks that an in-place restore can succeed: the store must hold the data up to the restore target, and the keys
+//! must decrypt every file needed. The check runs as part of the safety backup that is taken before the restore.
 //!
-//! Invariants: a missing decryption key is reported even if the backup also failed, because the user may choose to skip
-//! the backup and restore anyway.
+//! Invariants: a missing decryption key is reported even if the safety backup also failed, because the user may choose
+//! to skip that backup and restore anyway.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use super::{
     packing::Identities,
 };
 
-/// Checks that the store can restore the target in `--leads-to` or `--opens`. If it can, or if `job` has no target,
-/// returns `outcome`, the result of the backup.
+/// Checks that the restore planned after this backup (`job.leads_to` or `job.opens`) can find and decrypt its data.
+/// Passes through `outcome`, the result of the backup itself, if the check passes or no restore is planned.
 pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,

@@ -10,8 +10,8 @@ use crate::api::Keep;
 
 pub type RetainedBackups = BTreeSet<Timestamp>;
 
-/// Applies the retention policy to backups taken at `times`. Keeps the most recent ones, plus the last one of each
-/// recent day and week (UTC) that has a backup.
+/// Returns which of the backups taken at `times` to keep: the `rule.last` newest, plus the last backup of each of
+/// `rule.daily` days and `rule.weekly` weeks. These are the most recent UTC days and weeks that have a backup.
 #[must_use]
 pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackups {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
@@ -23,16 +23,16 @@ pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBac
     last.copied().chain(days).chain(weeks).collect()
 }
 
-/// Returns the last of `times` in each of the newest `spans` periods. `span` maps a time to its period, such as a day.
+/// Groups `times` into periods with `period_of`. Returns the last time in each of the `count` newest periods.
 fn last_per_period<T: PartialEq>(
     times: &BTreeSet<Timestamp>,
-    spans: u32,
-    span: impl Fn(Timestamp) -> T,
+    count: u32,
+    period_of: impl Fn(Timestamp) -> T,
 ) -> Vec<Timestamp> {
     let mut found: Vec<Timestamp> = Vec::new();
     for time in times.iter().rev() {
-        let is_new = found.last().is_none_or(|it| span(*it) != span(*time));
-        if is_new && found.len() == saturating_usize(spans) {
+        let is_new = found.last().is_none_or(|it| period_of(*it) != period_of(*time));
+        if is_new && found.len() == saturating_usize(count) {
             break;
         }
         if is_new {

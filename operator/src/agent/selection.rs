@@ -20,19 +20,19 @@ use super::{
 pub(super) struct RestoreSelection {
     pub(super) stored: StoredBackup,
     pub(super) log: Vec<Path>,
-    /// The target revision. `None` means the backup's own revision.
+    /// The revision up to which to restore. `None` restores exactly the full backup.
     pub(super) to: Option<i64>,
-    /// The revision at which to compact the restored data, so that it matches the backup it is compared with. Set only
-    /// when a restore test replays the change log.
+    /// The revision at which to compact the restored data. Set only when a restore test replays the change log: the
+    /// result is compared with a full backup, so both must be compacted at the same revision.
     pub(super) compact: Option<i64>,
-    /// The result contains every write that was acknowledged before this time.
+    /// The time up to which the restored data will contain every acknowledged write.
     pub(super) time: Option<Timestamp>,
-    /// The names of backups closer to the target that were skipped because their snapshots are not in the store.
+    /// Names of backups that were closer to the restore target but were skipped because their snapshot file is missing.
     pub(super) skipped: Vec<String>,
 }
 
 impl RestoreSelection {
-    /// Selects the backup `stored` and the log `files` to replay onto it, up to revision `to`.
+    /// Returns a selection that restores the backup `stored`, then replays the change log `files` up to revision `to`.
     pub(super) fn with_log_files(stored: StoredBackup, files: Vec<LogFileEntry>, to: i64) -> Self {
         let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
         let time = whole.chain([stored.manifest.time]).max();
@@ -88,7 +88,7 @@ pub(super) fn log_files_for<'a>(
     files.map_or(&[], Vec::as_slice)
 }
 
-/// Selects `stored` and all log files that follow it without a gap.
+/// Selects the full backup `stored` plus the change log files after it, up to the first gap in the log.
 pub(super) fn select_with_remaining_log(
     stored: StoredBackup,
     log: &LogFilesByHistory,

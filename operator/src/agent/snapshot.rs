@@ -17,16 +17,18 @@ use tracing::warn;
 
 use crate::tls::hex;
 
-/// The maximum wait for data. A member that cannot read its disk sends empty messages forever.
+/// Timeout for receiving more snapshot bytes. Empty messages do not reset it: a member that cannot read its disk sends
+/// them forever.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const CHECKSUM_BYTES: usize = 32;
-/// Database page sizes are a multiple of this many bytes. `etcdctl` uses the same value to detect a trailing checksum.
+/// An etcd database's size is a multiple of this value. As in `etcdctl`, a remainder of 32 bytes reveals a checksum.
 pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 
-/// The size of an upload part, which is buffered in memory. Parts grow if a file would need over `MAX_UPLOAD_PARTS`.
+/// The minimum part size of a multipart upload. A part is buffered in memory, so only huge files use larger parts.
 const MIN_PART_BYTES: u64 = 8 << 20;
-/// The maximum number of parts per upload. Stores allow 10,000, and some require equal sizes.
+/// The maximum number of parts in one multipart upload. Stores allow at most 10,000, and some require
+/// equal-sized parts, so the part size is chosen before the upload starts.
 const MAX_UPLOAD_PARTS: u64 = 9_000;
 const MAX_CONCURRENT_PARTS: usize = 3;
 
@@ -49,7 +51,7 @@ pub enum SnapshotError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct VerifiedSnapshot {
     pub(super) size: u64,
-    /// SHA-256 in hexadecimal.
+    /// The SHA-256 of the database, without the snapshot's trailing checksum, in hexadecimal.
     pub(super) sha256: String,
 }
 
@@ -57,7 +59,7 @@ pub(super) struct VerifiedSnapshot {
 pub(super) struct ChecksumVerifier {
     size: u64,
     hash: Sha256,
-    /// The last 32 bytes so far, which are the checksum if the snapshot ends here.
+    /// The last 32 bytes received, not yet hashed. When the snapshot ends, these bytes are its checksum.
     last: Vec<u8>,
 }
 

@@ -15,10 +15,10 @@ use super::{
 };
 use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_replay};
 
-/// The staging file name of a downloaded snapshot that still has to be rewritten.
+/// The file name of a downloaded snapshot in the staging directory, before it is rewritten for the restore.
 pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 
-/// The magic bytes and names of unsupported file formats. Only zstd and binary `age` files can be unpacked.
+/// Magic bytes and names of the compression and archive formats that a restore rejects. It reads only zstd and `age`.
 const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (b"\x1f\x8b", "gzip"),
@@ -29,11 +29,11 @@ const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x04\x22\x4d\x18", "lz4"),
 ];
 
-/// The number of change log files that are downloaded concurrently, and the buffer size for each.
+/// The maximum number of change log files that are downloaded at the same time.
 pub(super) const MAX_CONCURRENT_DOWNLOADS: usize = 8;
 const DOWNLOAD_BUFFER_BYTES: usize = 1 << 20;
 
-/// Downloads and decrypts change log files into the staging directory, because the rewrite reads them twice.
+/// Downloads and decrypts change log files into the staging directory. Replaying them later reads each file twice.
 pub(super) async fn download_log_files(
     store: &Arc<dyn ObjectStore>,
     files: Vec<Path>,
@@ -72,8 +72,8 @@ pub(super) fn check_supported_format(header: &[u8], file: &Path) -> Result<(), F
     })
 }
 
-/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Passes the result of the checksum
-/// check to `verify`, and discards the file if `verify` returns an error.
+/// Downloads `from`, decrypts and decompresses it, and saves it as `name` in the staging directory. `verify` receives
+/// the outcome of checking the snapshot's checksum. If `verify` fails, the file is discarded.
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
     from: &Path,
@@ -101,8 +101,8 @@ pub(super) async fn download_to_staging<T>(
     snapshot::finish_or_abort(writer, copied).await.map_err(written)?
 }
 
-/// Rewrites the downloaded snapshot into the one to restore, and deletes the inputs. `log` holds the snapshot's
-/// revision and the change log files to replay after it.
+/// Builds the snapshot to restore by applying `edit` to the downloaded snapshot, then deletes the downloaded files. If
+/// `log` is set, it holds the snapshot's revision and the change log files whose later writes are added.
 pub(super) async fn rewrite_snapshot(
     staging: &Arc<dyn ObjectStore>,
     edit: RewriteOptions,

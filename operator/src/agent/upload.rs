@@ -53,7 +53,7 @@ pub(super) async fn upload_snapshot(
     Ok(())
 }
 
-/// Parses `manifest.path`, which is already escaped.
+/// Returns the snapshot's path in the store. `manifest.path` is already percent-encoded, so it is not encoded again.
 fn snapshot_path(manifest: &Manifest) -> Result<Path, BackupError> {
     let path = Path::parse(&manifest.path);
     path.map_err(|error| BackupError::Upload(manifest.path.clone(), error.into()))

@@ -1,7 +1,7 @@
-//! The `EtcdBackup` resource.
+//! The `EtcdBackup` resource, which requests a backup and then describes where the backup is stored.
 //!
-//! Invariants: an EtcdBackup is a view of a backup in a store. It outlives its cluster, because it is needed most when
-//! the cluster is lost. Deleting it deletes no data.
+//! Invariants: deleting an EtcdBackup deletes no data from the store. Deleting a cluster keeps its EtcdBackups, because
+//! they are needed most when the cluster is lost.
 
 use std::sync::LazyLock;
 
@@ -58,7 +58,7 @@ pub struct EtcdBackupSpec {
 }
 
 impl<'de> Deserialize<'de> for EtcdBackupSpec {
-    /// Records invalid fields in `refused` instead of failing; see [`super::input`].
+    /// Parses the spec leniently (see [`super::input`]). Invalid fields become errors in the `refused` field.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdBackup::crd()));
         let mut input = ParsedSpec::parse(Value::deserialize(deserializer)?, &SCHEMA);
@@ -91,7 +91,7 @@ pub struct EtcdBackupStatus {
     /// The reason why the backup is waiting or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// The kind of problem that `message` describes.
+    /// Machine-readable reason why the backup is waiting or has failed. `message` has the details.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<BackupWaitReason>,
     /// Number of pods that were started for the backup.
@@ -106,8 +106,8 @@ pub struct EtcdBackupStatus {
     /// The cluster that was backed up, as NAMESPACE/NAME/UID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// ID of the etcd cluster at the time the backup was requested. A cluster with a different ID is never backed up
-    /// instead.
+    /// ID of the etcd cluster at the time the backup was requested. If the ID changes before the backup is taken, for
+    /// example through a restore, the backup fails.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// etcd revision of the backup. It contains every write up to this revision.
@@ -149,9 +149,9 @@ pub enum BackupWaitReason {
     MemberUnavailable,
     /// The store did not accept the snapshot.
     UploadFailed,
-    /// The backup precedes a restore whose source is not in the store, or cannot be decrypted.
+    /// This is the safety backup before a restore, and the data to be restored is missing or cannot be decrypted.
     RestoreSourceUnusable,
-    /// The backup precedes a restore, and the members' image has no etcdutl.
+    /// This is the safety backup before a restore. It needs etcdutl, which the members' container image lacks.
     EtcdutlMissing,
     /// The backup pod failed for another reason.
     AttemptFailed,
@@ -169,8 +169,8 @@ impl EtcdBackupStatus {
     }
 }
 
-/// The annotation that records when a completed EtcdBackup was requested. A copy of the EtcdBackup keeps the
-/// annotation, and therefore refers to the same stored backup.
+/// The annotation that records when a completed EtcdBackup was requested. A copy of the object gets a new creation
+/// timestamp but keeps this annotation, so the copy still refers to the original backup in the store.
 pub(crate) const ASKED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {
@@ -180,7 +180,7 @@ impl EtcdBackup {
         annotated.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
-    /// Whether this object is a copy of another EtcdBackup, that is, its request time precedes its creation.
+    /// Whether this object was copied from another EtcdBackup: its `asked-at` annotation is older than the object.
     pub(crate) fn is_copy(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }

@@ -21,8 +21,8 @@ pub struct BackupOptions {
     /// Retention policy for scheduled backups. Manual backups are kept until you delete them from the store.
     #[serde(default)]
     pub keep: Keep,
-    /// Age of the latest backup at which the BackedUp condition becomes False, for example `13h` or `90m`. Defaults to
-    /// one hour after the second consecutive missed scheduled backup.
+    /// Maximum age of the latest backup, for example `13h` or `90m`. Beyond it, the BackedUp condition becomes False.
+    /// If unset, BackedUp becomes False one hour after two scheduled backups in a row were missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = 32))]
     pub max_age: Option<String>,

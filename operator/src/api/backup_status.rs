@@ -13,14 +13,14 @@ pub struct BackupStatus {
     /// Name of the latest complete backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
-    /// Time as of which the latest backup has the cluster's data.
+    /// Point in time that the data in the latest backup reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,
     /// Revision up to which the latest backup contains every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// Most recent scheduled time for which a backup was started.
+    /// Scheduled start time of the most recently started scheduled backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,
@@ -42,7 +42,7 @@ pub struct BackupStatus {
 pub struct ContinuousStatus {
     /// Whether continuous backup is up to date: the store has all writes except those of the last few seconds.
     pub following: bool,
-    /// Earliest time available for point-in-time recovery, unless it has since left the `keep` window.
+    /// Earliest time available for point-in-time recovery. Times older than `keep` may no longer be available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub since: Option<Time>,
@@ -52,7 +52,7 @@ pub struct ContinuousStatus {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillStatus {
-    /// Most recent scheduled time for which a drill was started.
+    /// Scheduled start time of the most recently started restore test (drill).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,

@@ -12,8 +12,8 @@ pub struct Bootstrap {
     /// The backup to restore. Ignored once the cluster has been bootstrapped.
     #[serde(default, skip_serializing_if = "Restore::is_unset")]
     pub restore: Restore,
-    /// A running etcd cluster to migrate from, however it is managed. This cluster's members join it, and take over
-    /// once you approve the removal of the external members. Ignored once the cluster has been bootstrapped.
+    /// A running etcd cluster to migrate from. It can be managed by any tool. The new members join that cluster, and
+    /// take over once you approve the removal of its old members. Ignored after this cluster has been bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join: Option<Join>,
 }
@@ -58,7 +58,8 @@ pub struct Restore {
     #[schemars(length(min = 1, max = 253))]
     pub from: String,
     /// Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
-    /// whole backup is restored; with `latest`, so are all later writes that continuous backup has stored.
+    /// whole backup is restored. If unset and `from` is `latest`, all later writes that continuous backup has stored
+    /// are restored too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::integer_or_string")]
     pub to: Option<serde_json::Value>,

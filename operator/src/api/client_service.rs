@@ -13,7 +13,7 @@ use super::{PodMetadata, schema, strict_decode::strict_decode_error};
 const OPERATOR_MANAGED_FIELDS: [&str; 4] =
     ["selector", "publishNotReadyAddresses", "externalName", "ports"];
 
-/// The Service types that have a cluster IP.
+/// The types allowed for the client Service: all those that get a cluster IP.
 const ALLOWED_SERVICE_TYPES: [&str; 3] = ["ClusterIP", "NodePort", "LoadBalancer"];
 
 /// Customization of the client Service.

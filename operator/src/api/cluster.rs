@@ -104,14 +104,14 @@ pub struct EtcdClusterSpec {
     #[serde(default)]
     pub options: EtcdOptions,
 
-    /// Whether the operator defragments members to reclaim the space that compaction has freed. A member serves no
-    /// requests meanwhile, for about one second per 100 MiB; a leader transfers leadership first. Defaults to
-    /// Automatic.
+    /// Whether the operator defragments members to reclaim the space that compaction has freed. Defaults to Automatic.
+    /// While a member is defragmented, it serves no requests, for about one second per 100 MiB of data. A leader
+    /// transfers its leadership first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defragmentation: Option<Defragmentation>,
 
-    /// Limits when healthy members may be restarted or defragmented. By default, at any time. Repairs and scaling are
-    /// not restricted.
+    /// Restricts the times at which the operator may restart or defragment healthy members. If unset, any time is
+    /// allowed. Repairs and scaling are never restricted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<Maintenance>,
 
@@ -128,8 +128,8 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsOptions>,
 
-    /// Creates a NetworkPolicy that allows only members to reach the peer port, and only the listed sources to reach
-    /// the other ports. If unset, none is created.
+    /// If set, the operator creates a NetworkPolicy. Only members may then reach the peer port. `clientsFrom` and
+    /// `metricsFrom` list the sources that may reach the client and metrics ports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkPolicyOptions>,
 
@@ -146,14 +146,14 @@ pub struct EtcdClusterSpec {
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 
-    /// Whether the spec is invalid and appears to request encryption. No backups are stored while this is true.
+    /// True if the spec is invalid but seems to ask for encrypted backups. Backups then pause, so none is unencrypted.
     #[serde(skip_serializing_if = "super::always_skip")]
     #[schemars(skip)]
     pub(crate) encryption_unclear: bool,
 }
 
 impl<'de> Deserialize<'de> for EtcdClusterSpec {
-    /// Records invalid fields in `refused` instead of failing; see [`super::input`].
+    /// Parses the spec leniently (see [`super::input`]). Invalid fields become errors in the `refused` field.
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdCluster::crd()));
         let mut written = Value::deserialize(written)?;
@@ -251,7 +251,7 @@ fn default_image() -> String {
     "gcr.io/etcd-development/etcd".to_owned()
 }
 
-/// Returns resource requests for a small member, which idles at 35 MiB and 50 millicores.
+/// Returns the default resource requests. They suit a small member, which uses 35 MiB and 50 millicores when idle.
 fn default_resources() -> ResourceRequirements {
     let requests = [("cpu", "100m"), ("memory", "128Mi")];
     let requests = requests.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));

@@ -1,4 +1,4 @@
-//! The type and validation of `spec.backup.encryption`, and detection of misspelled attempts to set it.
+//! Defines and validates `spec.backup.encryption`. Also detects specs that ask for encryption with a misspelled field.
 //!
 //! Invariants: messages never quote a configured key, because the user may have pasted a secret key.
 
@@ -10,7 +10,7 @@ use super::input::is_similar_name;
 
 pub(crate) const SECRET_KEY_PREFIX: &str = "AGE-SECRET-KEY-";
 pub(crate) const ENCRYPTED_SUFFIX: &str = ".age";
-/// The maximum number of recipients. They are listed in the agent's termination message, whose size is limited.
+/// The maximum number of `age` public keys. The backup pod lists them all in its size-limited termination message.
 const MAX_RECIPIENTS: usize = 16;
 
 /// Encryption of full backups and the change log, in the `age` format.
@@ -75,8 +75,8 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
     }
 }
 
-/// Whether `text` contains an `age` secret key or its redacted form. A Secret name such as `age-secret-key-1` does not
-/// match.
+/// Whether `text` contains an `age` secret key, either whole or redacted. A Kubernetes Secret's name that only looks
+/// similar, such as `age-secret-key-1`, does not count.
 pub(crate) fn has_secret_key(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
     let is_key = |rest: &str| rest.split('-').any(|part| part.len() > 40);

@@ -1,8 +1,8 @@
 //! Lenient parsing of a spec, guided by its schema.
 //!
-//! Unambiguous variants, such as `8GiB` or a field name in the wrong case, are normalized. An invalid value is omitted
-//! and recorded with its field path and a suggested fix. The installed CRD accepts all such values
-//! ([`super::permissive_crd`]), because tools that force-apply delete an object whose update is rejected.
+//! Unambiguous mistakes, such as `8GiB` or a field name in the wrong case, are corrected. Any other invalid value is
+//! dropped and recorded as an error with a suggested fix. The API server does not reject invalid values, because
+//! `kubectl apply --force` would then delete the object (see [`super::permissive_crd`]).
 //!
 //! Invariants: parsing never fails, so one invalid object cannot break the listing of the others.
 
@@ -19,12 +19,12 @@ use crate::k8s::quantity;
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
-/// The fields that a scalar sets if it is written in place of their parent: `storage: 8Gi` sets `storage.size`.
+/// Fields that users may set by giving a scalar to the parent object: `storage: 8Gi` means `storage: {size: 8Gi}`.
 const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
-/// The schema `format` of a restore target. It tells such a field from a quantity, which is also an integer or string.
+/// Marks a schema field as a restore target, so that the parser does not mistake the field for a Kubernetes quantity.
 pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 
 pub(super) struct ParsedSpec {
@@ -78,7 +78,7 @@ impl ParsedSpec {
         }
     }
 
-    /// Returns the parse errors or, if there are none, those that `validate` finds in the parsed spec.
+    /// Returns the errors found during parsing. If there were none, runs `validate` and returns its errors.
     pub(super) fn collect_errors(
         self,
         validate: impl FnOnce() -> Vec<SpecError>,
@@ -164,7 +164,7 @@ impl SpecParser<'_> {
         }
     }
 
-    /// Returns the canonical name and the schema of a field, ignoring case. Records an error for an unknown field.
+    /// Looks up the field `name` in `schema`, ignoring case. Returns its correct name and schema, or records an error.
     fn resolve_field<'s>(
         &mut self,
         name: String,
@@ -277,8 +277,8 @@ impl SpecParser<'_> {
     }
 }
 
-/// Removes each field that has its default value and also appears with other capitalization (`size` next to `Size`).
-/// The CRDs of earlier releases fill in such defaults, which must not override the value that the user wrote.
+/// Removes defaults that would override a field that the user wrote in the wrong case. For example, if the user writes
+/// `Size`, an older CRD makes the API server add a default `size` next to it. This function removes that `size`.
 fn drop_duplicate_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {
@@ -292,7 +292,8 @@ fn drop_duplicate_defaults(mut written: Map<String, Value>, schema: &Value) -> M
     written
 }
 
-/// Whether `bare` may be shorthand for the object at `path`, as in `storage: 8Gi`. Never for an array or `spec` itself.
+/// Whether the object at `path` may be abbreviated to the single value `bare`, as in `storage: 8Gi`. False if `bare` is
+/// an array or `path` is `spec` itself.
 fn can_be_shorthand(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }

@@ -1,7 +1,7 @@
-//! Infers state from the status messages of earlier operator builds, which had no dedicated status fields for it.
+//! Reads state from status messages that older operator builds wrote, before the status had fields for that state.
 //!
-//! This is the only place where the operator matches its own text. The strings are what earlier builds wrote, so do not
-//! change them when a current message is reworded. Each function is a fallback for a status that lacks the typed field.
+//! Each function is a fallback for a status that lacks the field. No other code matches on the operator's own messages.
+//! The strings here must stay as the older builds wrote them, even when a current message is reworded.
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 
@@ -27,7 +27,7 @@ pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
     }
 }
 
-/// Whether `message`, an error from looking up a restore's source, means that a request to the API server failed.
+/// Whether `message`, the error from looking up the backup to restore, reports a failed Kubernetes API request.
 pub(crate) fn is_transient(message: &str) -> bool {
     message.starts_with("failed to")
 }
@@ -47,7 +47,7 @@ pub(crate) fn restore_failure(status: &EtcdClusterStatus) -> Option<String> {
     failure.split("; to have the cluster start as it was").next().map(str::to_owned)
 }
 
-/// Whether the conditions tell the user how to approve a quorum recovery.
+/// Whether any condition message mentions the `recover-quorum` annotation, which approves a quorum recovery.
 pub(crate) fn offers_recovery(status: &EtcdClusterStatus) -> bool {
     status.conditions.iter().any(|it| it.message.contains("etcd.etcd.io/recover-quorum"))
 }

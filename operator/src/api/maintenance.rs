@@ -14,8 +14,8 @@ use super::schedule::Schedule;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Maintenance {
-    /// Windows in which maintenance may start. By default there are none, and each operation needs an approval
-    /// annotation.
+    /// Time windows in which the operator may start to restart or defragment healthy members. If the list is empty (the
+    /// default), the user must approve each such operation with an annotation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub windows: Vec<MaintenanceWindow>,
@@ -53,8 +53,8 @@ pub enum InvalidWindow {
 /// The largest daylight saving shift of any time zone.
 const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// The maximum number of cron occurrences to examine. It is enough for a schedule that fires every minute, from
-/// `MAX_DST_SHIFT` before the current time to `MAX_DST_SHIFT` after it.
+/// Limit on the number of start times examined to decide whether a maintenance window is open. In the worst case, a
+/// schedule fires every minute during the four hours around the current time (`MAX_DST_SHIFT` on each side).
 const MAX_CRON_OCCURRENCES: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl Maintenance {
         ))
     }
 
-    /// Returns the combined state of all windows at `now`. Skips invalid windows, which validation rejects earlier.
+    /// Returns whether any window is open at `now` or, if not, when the next one opens. Ignores invalid windows.
     pub(crate) fn state_at(&self, now: Timestamp) -> WindowState {
         let states = self.windows.iter().filter_map(|window| window.state_at(now).ok());
         states.fold(WindowState::Closed(None), |all, next| match (all, next) {

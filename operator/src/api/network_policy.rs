@@ -1,7 +1,7 @@
-//! The type of `spec.networkPolicy`, which restricts connections to members.
+//! Defines `spec.networkPolicy`, which restricts connections to members.
 //!
-//! The operator creates a NetworkPolicy only on request: policies are additive, so it could allow traffic that the
-//! namespace's other policies block. The operator cannot tell whether the network plugin enforces it.
+//! No NetworkPolicy is created by default. Policies are additive, so a new one could allow traffic that is blocked in
+//! the namespace today. The operator cannot tell whether the network plugin enforces policies.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use schemars::JsonSchema;

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::schema;
 
-/// etcd configuration options. An omitted option has etcd's default, unless its description gives another. Clusters
-/// that were created before the operator had its own defaults keep etcd's.
+/// etcd configuration options. An omitted option takes the operator's default if its description names one, and etcd's
+/// default otherwise. Clusters created before the operator had its own defaults continue to use etcd's defaults.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdOptions {
@@ -43,7 +43,7 @@ pub struct EtcdOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compact_hash_check: Option<bool>,
 
-    /// Heartbeat interval in milliseconds; about the round-trip time between members.
+    /// Heartbeat interval in milliseconds. Set it to about the round-trip time between members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 2000))]
     pub heartbeat_interval_ms: Option<i64>,
@@ -117,8 +117,8 @@ impl EtcdOptions {
         self.quota_backend_bytes.unwrap_or(2 << 30)
     }
 
-    /// Returns the options that are set, keyed as in etcd's configuration file. For keys that differ between minor
-    /// releases, see [`member_config`](crate::resources::member_config).
+    /// Returns the options that are set, as key-value pairs for etcd's configuration file. Options whose key depends on
+    /// the etcd version are left to [`member_config`](crate::resources::member_config).
     #[must_use]
     pub fn config_entries(&self) -> Vec<(&'static str, String)> {
         let number = |value: Option<i64>| value.map(|value| value.to_string());

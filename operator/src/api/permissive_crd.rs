@@ -1,9 +1,9 @@
-//! Relaxes the derived schemas into the CRDs that are installed, leaving validation to the operator ([`super::input`]).
+//! Removes most validation from the installed CRDs. The operator validates specs itself ([`super::input`]).
 //!
-//! If an update is rejected, Flux with `force` and `kubectl apply --force` delete the object and everything it owns. So
-//! the API server accepts any EtcdCluster `spec`, even with unknown fields, except for a non-integer `size` (the scale
-//! subresource needs a number) and a scalar in place of a group of fields. For the other kinds it rejects what the
-//! previous release cannot parse; see [`retained_keywords`].
+//! The reason: if an update is rejected, `kubectl apply --force` and Flux with `force` delete the object and all it
+//! owns. The API server therefore rejects an EtcdCluster `spec` in only two cases: `size` is not an integer (the scale
+//! subresource needs one), or a scalar replaces a group of fields. An EtcdBackup or EtcdUser is rejected if the
+//! previous operator release could not parse it; see [`retained_keywords`].
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
@@ -27,17 +27,17 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
     "x-kubernetes-validations",
 ];
 
-/// Fields whose parent object may be written as a scalar shorthand, as in `tls: true` or `clusterRef: demo`.
+/// An object that has one of these fields may be abbreviated to a scalar, as in `tls: true` or `clusterRef: demo`.
 const SHORTHAND_FIELDS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
-/// Fields that keep their CRD defaults, because `kubectl get` and `kubectl scale` read them.
+/// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
 const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
 
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Returns the validation keywords that the CRD of `kind` still enforces, so that the operator can be rolled back. One
-/// unparsable object, such as one with `clusterRef: demo`, stops earlier releases from listing that kind.
+/// Returns the schema validation keywords that the installed CRD of `kind` keeps. They make an operator rollback safe:
+/// older releases cannot list a kind at all if one object is malformed, for example with `clusterRef: demo`.
 fn retained_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
@@ -135,8 +135,8 @@ fn relax_schema(schema: &mut Value, retained: &[&str]) {
     }
 }
 
-/// Removes `default` recursively, so that the API server does not add `size: 1Gi` next to a user's `Size: 100Gi`. The
-/// operator applies the same defaults when it parses the spec.
+/// Removes all defaults from `schema`, recursively. Otherwise, if a user wrote `Size: 100Gi` in the wrong case, the API
+/// server would add a conflicting `size: 1Gi`. The operator applies the defaults itself when it parses the spec.
 fn strip_defaults(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else { return };
     schema.remove("default");
@@ -144,8 +144,8 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a field's type to its description, because `kubectl explain` shows `<Object>` for a relaxed field. If the
-/// field has no description, as in embedded Kubernetes types, adds one only if `loses_type` is true.
+/// Appends a hint such as "A number." to a field's description. `loses_type` means that `type` will be removed from the
+/// schema, so `kubectl explain` shows only `<Object>`. A field without a description gets the hint only in that case.
 fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

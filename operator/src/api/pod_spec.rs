@@ -17,10 +17,10 @@ const ETCD_CONTAINER: &str = "etcd";
 const RESERVED_VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
 /// Mount paths of the operator's volumes, including the data volume.
 const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA_BUNDLE_MOUNT];
-/// The name by which the user's containers mount the data volume. Its real name contains the cluster's UID.
+/// The volume name that users write to mount the data volume. The volume's real name contains the cluster's UID.
 const DATA_VOLUME_ALIAS: &str = "data";
 
-/// Pod spec fields that users can also set directly under `spec.podTemplate`, which is their older location.
+/// Fields that are accepted in two places: in `spec.podTemplate.spec`, and directly in `spec.podTemplate` (older).
 const POD_TEMPLATE_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
@@ -46,7 +46,7 @@ const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
     ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
 impl PodTemplate {
-    /// Returns a copy with the [`POD_TEMPLATE_FIELDS`] moved from `spec` to the template's own fields.
+    /// Returns a copy in which fields such as `spec.affinity` are moved up to the `PodTemplate` field of the same name.
     #[must_use]
     pub(crate) fn normalized(&self) -> Self {
         if !POD_TEMPLATE_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
@@ -194,7 +194,7 @@ fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
     }
 }
 
-/// Removes zero values that the API server omits. Otherwise the stored object would never match the desired one.
+/// Removes empty strings and the `false` values that the API server drops, so that stored and desired specs can match.
 fn strip_zero_values(value: &mut Value) {
     const OMITTED_WHEN_FALSE: [&str; 7] =
         ["hostIPC", "hostNetwork", "hostPID", "readOnly", "stdin", "stdinOnce", "tty"];

@@ -17,7 +17,7 @@ use super::schema;
 
 const OPERATOR_KEY_PREFIX: &str = "etcd.etcd.io/";
 
-/// Labels that users cannot set: those of the selector and of the StatefulSet controller.
+/// Pod labels that users cannot set, because the pod selector uses them or the StatefulSet controller sets them.
 const RESERVED_LABELS: [&str; 6] = [
     "app.kubernetes.io/name",
     "app.kubernetes.io/instance",
@@ -27,7 +27,7 @@ const RESERVED_LABELS: [&str; 6] = [
     "statefulset.kubernetes.io/pod-name",
 ];
 
-/// Metadata and scheduling of the member pods. A change restarts them one at a time.
+/// Metadata and scheduling of the member pods. Changing this template restarts the members one at a time.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTemplate {
@@ -45,7 +45,7 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::tolerations")]
     pub tolerations: Vec<Toleration>,
 
-    /// Affinity of the member pods. Unless it has a podAntiAffinity, members prefer nodes that run no other member.
+    /// Affinity of the member pods. If podAntiAffinity is unset, members prefer to run on different nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::affinity")]
     pub affinity: Option<Affinity>,
@@ -60,8 +60,8 @@ pub struct PodTemplate {
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
 
-    /// Security context of the member pods. By default, etcd runs as user and group 65532. A value here replaces those
-    /// IDs, so `{}` lets the platform assign them, as OpenShift requires.
+    /// Security context of the member pods. By default, etcd runs as user and group 65532. Setting this field removes
+    /// that default. On OpenShift, set it to `{}` so that the platform can assign the IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::security_context")]
     pub security_context: Option<PodSecurityContext>,
@@ -71,9 +71,9 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::pull_secrets")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
-    /// Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. A container named `etcd`
-    /// adds env, envFrom, lifecycle and volumeMounts to the etcd container. Containers can mount the data volume under
-    /// the name `data`. etcd ignores ETCD_* variables, including those from envFrom: use spec.options.
+    /// Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. To add env, envFrom,
+    /// lifecycle or volumeMounts to the etcd container, list a container named `etcd`. To mount the data volume, use
+    /// the volume name `data`. etcd ignores ETCD_* variables, even from envFrom: use spec.options instead.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "schema::anything")]
     pub spec: Map<String, Value>,

@@ -24,14 +24,14 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub blocked_since: Option<Time>,
-    /// Reason why the request is blocked or rejected, or why the last attempt failed. After a restore, lists the
-    /// backups that were skipped.
+    /// Details about the restore: why the request is blocked or rejected, or why the last attempt failed. After a
+    /// completed restore, the message lists any backups that had to be skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// The last revision of the backed-up cluster that was restored.
+    /// Revision of the original cluster up to which the data was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// The restored data has every write that was acknowledged before this time. Absent if the source does not record times.
+    /// Time up to which the restored data has every acknowledged write. Absent if the restore source records no times.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,
@@ -40,7 +40,7 @@ pub struct RestoreStatus {
 /// Phase of a restore.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RestorePhase {
-    /// The operator checks the request and backs up the current data. The members still run.
+    /// The operator is validating the restore request and backing up the current data. The members are still running.
     #[default]
     Pending,
     /// The members are stopped, and the data is being restored.

@@ -6,7 +6,7 @@ use std::{fmt, str::FromStr};
 
 use jiff::Timestamp;
 
-/// The prefix that tells a restore target from an EtcdBackup name, as in `@812344`. Object names cannot contain it.
+/// Marks a restore request as a revision or time, as in `@812344`. No EtcdBackup name can contain this character.
 pub(crate) const TARGET_PREFIX: char = '@';
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use super::{
     google_audiences, has_secret_key, parse_recipients,
 };
 
-/// The annotation that keeps Argo CD from deleting PVCs. Users cannot set it in `spec.storage.metadata`.
+/// The annotation that the operator sets to stop Argo CD from deleting PVCs. It is rejected in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 
 pub(super) type ValidationErrors = Vec<String>;

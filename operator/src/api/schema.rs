@@ -1,7 +1,7 @@
-//! Hand-written CRD schemas for quantities, conditions and embedded Kubernetes types.
+//! Hand-written CRD schemas for quantities, conditions and embedded Kubernetes types, such as `Affinity`.
 //!
-//! Embedded types are validated as strictly as Kubernetes validates them. Descriptions of their inner fields are
-//! omitted: they make up 90% of the size, a CRD must fit into one request, and `kubectl explain pod.spec` has them.
+//! Embedded types are validated as strictly as in Kubernetes, but their fields have no descriptions. Descriptions would
+//! be 90% of the CRD, which must fit into one API request. Users can read them with `kubectl explain pod.spec`.
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
@@ -17,8 +17,8 @@ pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Schema of a condition list. It is keyed by `type`, so that other controllers can add conditions with server-side
-/// apply without taking ownership of the operator's.
+/// Schema of `status.conditions`. The list is a map keyed by `type`, so another controller can add its own conditions
+/// with server-side apply and leave the operator's conditions alone.
 pub(super) fn conditions(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",

@@ -18,8 +18,8 @@ impl SpecError {
         messages.into_iter().map(|message| Self { path: path.to_owned(), message }).collect()
     }
 
-    /// Whether the error may affect the backup destination or retention. That includes unknown fields such as
-    /// `spec.backupPolicy`.
+    /// Whether the faulty field may affect where backups are stored or how long they are kept. True for every path that
+    /// starts with `spec.backup`, including unknown fields such as `spec.backupPolicy`.
     pub(crate) fn affects_backups(&self) -> bool {
         self.path.starts_with("spec.backup")
     }

@@ -34,7 +34,7 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub version: Option<String>,
-    /// Requested size of the volumes; the largest, where they differ.
+    /// Requested size of each member's volume. If the sizes differ, this is the largest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::quantity")]
     pub volume_size: Option<Quantity>,
@@ -57,28 +57,28 @@ pub struct EtcdClusterStatus {
     /// Number of quorum recoveries: restarts of the cluster from one surviving member.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub recoveries: u32,
-    /// Time of the last quorum recovery. Older backups may contain writes that the cluster no longer has.
+    /// Time of the last quorum recovery. Backups taken before this time may contain writes that the recovery lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub recovered_at: Option<Time>,
-    /// Number of the last quorum recovery for which the operator has retained the old volumes of the other members.
+    /// Value of `recoveries` when the operator last finished retaining the volumes of members dropped by a recovery.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
-    /// Number of recovery approvals that were ignored because the outage had already ended.
+    /// Number of times that the user approved a quorum recovery that did not run, because the outage had already ended.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
-    /// Whether the members have joined an external etcd cluster. Its external members also hold the data and can
-    /// continue on their own, until the user approves their removal.
+    /// True while this cluster's members are part of an etcd cluster that they joined (`spec.bootstrap.join`). Until
+    /// the user approves their removal, the original members also hold the data and could continue alone.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub guest: bool,
-    /// While quorum is lost: the highest committed Raft index known to any member. It distinguishes one outage from the
-    /// next.
+    /// Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses the index to
+    /// tell one outage from the next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_at_index: Option<u64>,
-    /// While quorum is lost: the last revision in the continuous backup.
+    /// Last etcd revision that continuous backup has stored. Set only while quorum is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logged_revision: Option<i64>,
-    /// Annotations that the conditions ask the user to set, the recommended one first.
+    /// Annotations with which the user can approve what the operator is waiting to do. The recommended one is first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_approvals: Vec<PendingApproval>,
     /// The last restore, or the one in progress.
@@ -101,16 +101,16 @@ pub struct EtcdClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// An annotation with which the user can approve a step.
+/// An annotation that the user can set to approve an action, such as a quorum recovery, that the operator waits for.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingApproval {
     /// Key of the annotation.
     pub annotation: String,
-    /// Value to give the annotation. Absent if the value must be the current time.
+    /// Value to set the annotation to. If absent, set the annotation to the current time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Reason of the condition that explains the step.
+    /// The `reason` of the status condition that explains what this annotation approves.
     pub reason: String,
 }
 
@@ -124,18 +124,18 @@ impl EtcdClusterStatus {
         is_new && self.members.iter().all(|it| it.version.is_none())
     }
 
-    /// Whether the cluster has started: the status has a cluster ID, and [`Self::is_awaiting_first_members`] is false.
+    /// Whether the cluster has started: it has a cluster ID and is no longer waiting for its first member to respond.
     pub(crate) fn has_started(&self) -> bool {
         self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
 
-    /// Returns the status without the restore and recovery fields that CRDs before revision 25 lack.
+    /// Clears `recoveredAt`, `loggedRevision`, `restore` and `pendingApprovals`, which CRDs before revision 25 lack.
     pub(crate) fn without_restore_fields(self) -> Self {
         let (recovered_at, logged_revision, restore) = (None, None, None);
         Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }
     }
 
-    /// Returns a copy with `beganAgain` cleared, for CRDs that lack that field. `None` if no member has it set.
+    /// Returns a copy without `members[].beganAgain`, which older CRDs lack. Returns `None` if no member has it set.
     pub(crate) fn without_began_again_field(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =
@@ -143,7 +143,7 @@ impl EtcdClusterStatus {
         Some(Self { members: members.collect(), ..self.clone() })
     }
 
-    /// Returns a copy with only the fields that the CRD of the first release has.
+    /// Clears all fields that the first operator release did not have, so that the status fits that release's CRD.
     #[must_use]
     pub fn with_first_release_fields(self) -> Self {
         let members = self.members.into_iter().map(MemberStatus::with_first_release_fields);
@@ -202,8 +202,8 @@ pub struct MemberStatus {
     /// Client URLs of the member. Set only for external members, which this operator does not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<String>,
-    /// Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator
-    /// ignores the member's responses until it is replaced.
+    /// Whether the member lost its data and then bootstrapped a separate, empty cluster. The operator ignores such a
+    /// member's responses until the member is replaced. Only earlier operator releases set this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_again: bool,
 }
@@ -238,7 +238,7 @@ pub enum Phase {
     Running,
     /// Members are being added or removed.
     Scaling,
-    /// Members are restarted one at a time, for a new version or another change of their pods.
+    /// The operator is restarting members one at a time to apply a new etcd version or another change to their pods.
     Upgrading,
     /// Quorum is lost, or a fault keeps the cluster from its requested state.
     Failed,

@@ -11,8 +11,8 @@ use super::{PodMetadata, schema};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each volume. It can be increased if the StorageClass allows volume expansion. Members then restart one
-    /// at a time to raise the quota, unless spec.options.quotaBackendBytes is set.
+    /// Size of each volume. It can be increased if the StorageClass allows volume expansion. After an increase, members
+    /// restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set.
     #[serde(default = "default_storage_size")]
     #[schemars(schema_with = "schema::quantity")]
     pub size: Quantity,
@@ -30,11 +30,11 @@ pub struct Storage {
     pub metadata: PodMetadata,
 }
 
-/// Whether volumes are kept or deleted when their cluster is deleted. The volume of a removed member is always deleted,
-/// because the remaining members have all committed data. Volumes left out of a quorum recovery are kept.
+/// Whether volumes are kept or deleted when their cluster is deleted. Under either policy, removing a member deletes
+/// its volume (the other members have all committed data), and a quorum recovery keeps the dropped members' volumes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RetentionPolicy {
-    /// Volumes are kept. No other cluster adopts them.
+    /// Volumes are kept after the cluster is deleted. A new cluster does not reuse them automatically.
     #[default]
     Retain,
     /// Volumes are deleted with the cluster.

@@ -45,8 +45,8 @@ pub struct S3Store {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^https?://"))]
     pub endpoint: Option<String>,
-    /// Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
-    /// endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name.
+    /// Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
+    /// set. If `endpoint` is unset and the bucket name contains a dot, the path is always used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
     /// Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
@@ -261,7 +261,7 @@ impl Store {
     }
 }
 
-/// The agent environment variable with the proxy for its store. Overrides all other proxy settings.
+/// The environment variable that sets the proxy through which a pod reaches the backup store. Overrides other proxies.
 pub const STORE_PROXY: &str = "STORE_PROXY";
 
 /// The key of the CA bundle in a store's Secret. Agents mount it as a file, because a corporate bundle can be too large
@@ -269,14 +269,14 @@ pub const STORE_PROXY: &str = "STORE_PROXY";
 pub const STORE_CA_KEY: &str = "ca.crt";
 /// The agent environment variable with the path of the store's CA bundle.
 pub const STORE_CA_FILE: &str = "STORE_CA_FILE";
-/// The agent environment variable with the path of the ServiceAccount token for Google.
+/// The environment variable that gives backup and restore pods the path of their ServiceAccount token for Google.
 pub const STORE_TOKEN_FILE: &str = "STORE_TOKEN_FILE";
 
 /// Maps a key of a store's Secret to an environment variable of the agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Credential {
     pub key: &'static str,
-    /// The agent environment variable that receives the value.
+    /// The environment variable through which the backup or restore pod receives the Secret key's value.
     pub variable: &'static str,
     /// Whether the key may be missing from the Secret.
     pub optional: bool,
@@ -286,7 +286,7 @@ const fn credential(key: &'static str, variable: &'static str, optional: bool) -
     Credential { key, variable, optional }
 }
 
-/// The Secret key with the proxy URL. It is read from the Secret because it may contain a password.
+/// Passes the Secret's optional `HTTPS_PROXY` key to the backup pod. A Secret is used as the URL may hold a password.
 const PROXY_CREDENTIAL: Credential = credential("HTTPS_PROXY", STORE_PROXY, true);
 
 const WORKLOAD_IDENTITY_CREDENTIALS: &[Credential] = &[PROXY_CREDENTIAL];

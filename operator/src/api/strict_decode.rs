@@ -16,29 +16,29 @@ pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
     }
 }
 
-/// Returns the path of the first non-empty field of `written` that is missing from `read`.
-fn find_dropped_field(written: &Value, read: &Value, path: &str) -> Option<String> {
+/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`.
+fn find_dropped_field(original: &Value, round_tripped: &Value, path: &str) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
         Value::Object(fields) => fields.is_empty(),
         Value::Array(items) => items.is_empty(),
         _ => false,
     };
-    match (written, read) {
-        (Value::Object(written), read) => {
-            let mut fields = written.iter().filter(|(_, value)| !is_empty(value));
+    match (original, round_tripped) {
+        (Value::Object(original), round_tripped) => {
+            let mut fields = original.iter().filter(|(_, value)| !is_empty(value));
             fields.find_map(|(name, value)| {
                 let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
-                match read.get(name) {
-                    Some(read) => find_dropped_field(value, read, &path),
+                match round_tripped.get(name) {
+                    Some(round_tripped) => find_dropped_field(value, round_tripped, &path),
                     None => Some(path),
                 }
             })
         }
-        (Value::Array(written), Value::Array(read)) => {
-            let mut pairs = written.iter().zip(read).enumerate();
-            pairs.find_map(|(at, (written, read))| {
-                find_dropped_field(written, read, &format!("{path}[{at}]"))
+        (Value::Array(original), Value::Array(round_tripped)) => {
+            let mut pairs = original.iter().zip(round_tripped).enumerate();
+            pairs.find_map(|(at, (original, round_tripped))| {
+                find_dropped_field(original, round_tripped, &format!("{path}[{at}]"))
             })
         }
         _ => None,

@@ -33,9 +33,9 @@ pub struct TlsOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerReference>,
 
-    /// Whether to accept client certificates signed by the issuer, or by the CA of `secretRef`. Any holder of such a
-    /// certificate then has full access, or the permissions of the user named in its common name. Defaults to false,
-    /// except in clusters that already accept them.
+    /// Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. If
+    /// true, any such certificate grants full access, or the permissions of the user named in its common name. Defaults
+    /// to false, but to true for existing clusters that already accept these certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_issuer_for_clients: Option<bool>,
 }
@@ -60,7 +60,7 @@ pub struct IssuerReference {
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 
-    /// `Issuer`, in the namespace of the cluster, `ClusterIssuer`, or the kind of an external issuer.
+    /// Kind of the issuer: `Issuer` (in the cluster's namespace), `ClusterIssuer`, or the kind of an external issuer.
     #[serde(default = "default_issuer_kind")]
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
@@ -98,8 +98,8 @@ pub struct TlsStatus {
     /// Name of the Secret that clients connect with. It contains `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_name: Option<String>,
-    /// Expiry time of the server certificate, or of a client or peer certificate whose renewal is overdue. The operator
-    /// renews its own certificates four months before they expire.
+    /// Expiry time of the server certificate. If renewal of a client or peer certificate is overdue, this may be that
+    /// certificate's expiry time instead. The operator renews the certificates it issues four months before expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub not_after: Option<Time>,

@@ -62,7 +62,7 @@ pub struct EtcdUserSpec {
 }
 
 impl<'de> Deserialize<'de> for EtcdUserSpec {
-    /// Records invalid fields in `refused` instead of failing; see [`super::input`].
+    /// Parses the spec leniently (see [`super::input`]). Invalid fields become errors in the `refused` field.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdUser::crd()));
         let mut input = ParsedSpec::parse(Value::deserialize(deserializer)?, &SCHEMA);

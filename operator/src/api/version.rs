@@ -15,11 +15,11 @@ pub const MAX_LEARNERS: usize = 2;
 
 struct MinorRelease {
     minor: u16,
-    /// Oldest patch that a cluster may be created with or moved to.
+    /// The oldest allowed patch number of this minor release. Applies to new clusters and to version changes.
     least: u16,
     /// A description of the known bug that rules out patch releases older than `least`.
     fault: &'static str,
-    /// Oldest patch of the previous minor release that can run alongside this one during an upgrade or downgrade.
+    /// The oldest patch of the previous minor release that can share a cluster with this minor release.
     min_previous_patch: u16,
     /// First patch that fixes GHSA-xg4h-6gfc-h4m8, which lets a user who can read one key watch all later keys.
     watch_leak_fix: u16,
@@ -71,7 +71,7 @@ pub enum VersionChangeError {
          requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor + 1
     )]
     Skips { from: EtcdVersion, to: EtcdVersion },
-    /// The running patch is too old for an upgrade to the next minor release.
+    /// A member's patch release is too old to upgrade directly to the next minor release.
     #[error(
         "upgrading to etcd {to} requires {least} or later, but a member runs {from}: set \
          spec.version to the latest {}.{} first", least.major, least.minor
@@ -79,10 +79,10 @@ pub enum VersionChangeError {
     TooEarly {
         from: EtcdVersion,
         to: EtcdVersion,
-        /// Oldest version from which `to` can be reached.
+        /// The oldest version that can be upgraded directly to `to`.
         least: EtcdVersion,
     },
-    /// The downgrade target is too old to run alongside the running version.
+    /// The requested older version cannot run in one cluster with the current version, as a rolling downgrade requires.
     #[error(
         "cannot downgrade etcd {from} to {to}, because {}.{} releases before {least} cannot run \
          alongside {from}: set spec.version to {least} or later", least.major, least.minor
@@ -90,7 +90,7 @@ pub enum VersionChangeError {
     TooLateBack {
         from: EtcdVersion,
         to: EtcdVersion,
-        /// Oldest version that can run alongside `from`.
+        /// The oldest patch of the requested minor release that can run in one cluster with version `from`.
         least: EtcdVersion,
     },
     /// The requested version has a known bug that can lose members or data.
@@ -121,12 +121,12 @@ impl VersionChangeError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunningVersions {
     pub latest: EtcdVersion,
-    /// The oldest member version. etcd's cluster version stays at this minor release.
+    /// The oldest version that any member runs. Its minor release determines etcd's cluster version.
     pub earliest: EtcdVersion,
 }
 
 impl RunningVersions {
-    /// Whether every member runs a later minor release than `to`. If so, etcd must first downgrade the databases.
+    /// Whether moving to `to` is a minor downgrade for every member. If so, etcd must first downgrade the databases.
     #[must_use]
     pub fn is_minor_downgrade(self, to: EtcdVersion) -> bool {
         self.earliest.is_later_minor_than(to)
@@ -179,8 +179,8 @@ pub struct BackupTooNew {
 }
 
 impl EtcdVersion {
-    /// Checks that this version can restore a backup created by version `made`. If `made` cannot be parsed, the check
-    /// is left to etcd.
+    /// Checks that this etcd version can restore a backup created by etcd version `made`: the backup must not come from
+    /// a later minor release. Passes if `made` cannot be parsed, which leaves the decision to etcd.
     pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupTooNew> {
         match made.parse::<Self>() {
             Ok(made) if made.is_later_minor_than(self) => Err(BackupTooNew { made, reader: self }),
@@ -193,15 +193,15 @@ impl EtcdVersion {
         (self.major, self.minor) > (other.major, other.minor)
     }
 
-    /// Maximum number of concurrent learners in a cluster that the operator creates with this version. The limit is
-    /// configurable since 3.6.
+    /// Returns how many learners a cluster of this version may have at once. Before etcd 3.6 the limit is fixed at 1.
+    /// From 3.6 on, the operator raises it to `MAX_LEARNERS`.
     #[must_use]
     pub fn learner_limit(self) -> usize {
         if (self.major, self.minor) >= (3, 6) { MAX_LEARNERS } else { 1 }
     }
 
-    /// Checks that a cluster whose members all run this version can move to `to`. `_recovered` is ignored. For
-    /// mixed versions, see [`RunningVersions`].
+    /// Checks that a cluster can be upgraded or downgraded from this version to `to`. If its members run different
+    /// versions, use [`RunningVersions`] instead. The `_recovered` parameter has no effect.
     pub fn check_change_to(self, to: Self, _recovered: bool) -> Result<(), VersionChangeError> {
         RunningVersions { latest: self, earliest: self }.check_change_to(to)
     }
@@ -231,15 +231,15 @@ impl EtcdVersion {
         }
     }
 
-    /// Returns the patch release that fixes GHSA-xg4h-6gfc-h4m8, which lets users watch keys that they may not read.
-    /// Returns `None` if this version already has the fix.
+    /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The
+    /// vulnerability lets a user watch keys without permission to read them.
     #[must_use]
     pub fn watch_leak_fixed_in(self) -> Option<Self> {
         let patch = self.minor_release()?.watch_leak_fix;
         (self.patch < patch).then_some(Self { patch, ..self })
     }
 
-    /// Whether etcd has feature gates, in place of options whose names begin with `experimental`.
+    /// Whether this version has feature gates (3.6 and later). Earlier versions use `experimental-*` flags instead.
     #[must_use]
     pub fn has_feature_gates(self) -> bool {
         (self.major, self.minor) >= (3, 6)

@@ -4,12 +4,13 @@
 pub(crate) struct TokenAudiences {
     /// The audience of the projected ServiceAccount token.
     pub(crate) of_token: String,
-    /// The audience in the token exchange request.
+    /// The `audience` to send to Google's Security Token Service when exchanging the ServiceAccount token.
     pub(crate) of_exchange: String,
 }
 
-/// Returns the audiences for `provider`, the resource name of a workload identity provider or of a GKE cluster, with or
-/// without Google's API host. A GKE cluster acts as a provider in its project's workload identity pool.
+/// Returns the token audiences needed to authenticate to Google through `provider`, or `None` if it is malformed.
+/// `provider` is the resource name or URL of either a workload identity provider or a GKE cluster. A GKE cluster acts
+/// as a provider in its project's workload identity pool.
 pub(crate) fn google_audiences(provider: &str) -> Option<TokenAudiences> {
     let provider = provider.trim();
     let name = &provider[provider.find("projects/")?..];

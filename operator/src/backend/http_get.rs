@@ -62,7 +62,7 @@ pub fn parse_metric(page: &str, name: &str) -> Option<u64> {
     parse_sample_value(lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
 }
 
-/// Parses the value of the metric that has `label`, given as `NAME="VALUE"`.
+/// Returns the value of the metric `name` in `page`, from the sample that has `label` (written as `KEY="VALUE"`).
 pub(crate) fn parse_labelled_metric(page: &str, name: &str, label: &str) -> Option<u64> {
     let mut lines = page.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('{'));
     lines.find_map(|line| {

@@ -37,9 +37,9 @@ pub trait Dial: Send + Sync {
         Box::pin(std::future::ready(Err(unable)))
     }
 
-    /// Sends an HTTP GET to `host:port` and returns the body. Used for metrics, which a member serves even when it
-    /// serves no clients. The default implementation returns an error, so a member that serves only metrics counts as
-    /// unresponsive.
+    /// Sends an HTTP GET to `host:port` and returns the body. The operator uses it to read a member's metrics, which
+    /// are available even when the client port is not. The default implementation always fails, so the operator then
+    /// treats a member whose client port is down as unresponsive.
     fn page(
         &self,
         host: &str,

@@ -1,7 +1,7 @@
 //! Computes the status of continuous backup and its part of the `BackedUp` condition.
 //!
-//! Invariants: a restart of the log archiver is not reported, but a long stall is. After a gap in the log,
-//! point-in-time recovery is available again from the full backup that closed the gap.
+//! Invariants: a long stall of the pod that archives writes is reported as a problem, but a restart of that pod is not.
+//! If some writes were never archived, point-in-time recovery starts at the full backup taken after those writes.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -11,7 +11,7 @@ use crate::{
     observe::{ArchiverView, BackupsView, ContinuousBackupView},
 };
 
-/// A stall of log archiving is reported after this time or after two upload intervals, whichever is longer.
+/// How long continuous backup may stall before it is reported. Raised to twice the upload interval if that is longer.
 const MIN_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 fn stall_timeout(backups: &BackupsView) -> SignedDuration {
@@ -19,8 +19,8 @@ fn stall_timeout(backups: &BackupsView) -> SignedDuration {
     MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
-/// Returns the `BackedUp` condition for continuous backup, or `None` if continuous backup is disabled. Also returns
-/// `None` while there is no archiver pod or no recovery window yet, unless archiving has fallen behind.
+/// Returns the `BackedUp` condition as far as it depends on continuous backup: false if archiving has fallen behind,
+/// true if point-in-time recovery is available. Returns `None` if continuous backup is disabled or still starting.
 pub(super) fn continuous_condition(
     backups: &BackupsView,
     now: Timestamp,

@@ -1,7 +1,7 @@
-//! Detects EtcdBackups that were copied, by hand or with their namespace. The operator takes no new backup for a copy.
+//! Detects EtcdBackup objects that are copies, made by hand or by restoring a namespace. A copy starts no new backup.
 //!
-//! A copy's name, annotations or labels point to another cluster, or to a time before this cluster existed.
-//! This module does not check that the store has the data.
+//! A copy is recognized by a name, annotation or label that points to another cluster or to a time before this cluster
+//! existed. This module does not check that the original backup is still in the store.
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
@@ -15,10 +15,10 @@ use crate::{
 /// The label that Velero puts on every object that it restores.
 const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
-/// The furthest that any time zone is behind UTC. Allows for backup names that contain a local time.
+/// Margin added to a time parsed from a backup's name, because the name may use a local time up to 12 hours behind UTC.
 const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
-/// Whether `backup` is a copy that refers to an earlier cluster. `cluster_id` is the current etcd cluster ID.
+/// Whether `backup` was copied from an earlier cluster, not requested for `cluster` (whose etcd ID is `cluster_id`).
 pub(crate) fn predates_cluster(
     backup: &EtcdBackup,
     cluster: &EtcdCluster,

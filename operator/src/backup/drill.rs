@@ -1,7 +1,7 @@
-//! Plans drills: scheduled restore tests that restore the latest backup into a temporary cluster and verify its data.
+//! Plans drills. A drill is a scheduled test that restores the latest backup into a temporary cluster and verifies it.
 //!
-//! Invariants: one drill runs at a time. Its result is in the status before its cluster is deleted. One drill makes up
-//! for any number of missed schedule times.
+//! Invariants: only one drill runs at a time. The temporary cluster is deleted only after the result is saved in the
+//! status. If several scheduled times were missed, only one drill runs to catch up.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,14 +12,13 @@ use crate::{
     observe::{BackupsView, DrillCluster},
 };
 
-/// An error fails a restore test (drill) only once the drill is this old, as the store may be just briefly unavailable.
+/// Errors do not fail a restore test (drill) during this initial period, because the store may be down only briefly.
 const DRILL_ERROR_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
-/// The time limit for a restore test (drill) of any size. Pods that download a backup are terminated by then.
+/// The time limit for a whole restore test (drill). It is long enough for the download pod to reach its own deadline.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DrillStep {
-    /// Do nothing for now.
     Wait,
     /// Create a single-member cluster from the named backup.
     Begin { backup: String },
@@ -56,7 +55,7 @@ pub fn plan_drill(
     (DrillStep::Wait, finished_drill_status(status, &cluster.backup, result, now))
 }
 
-/// Returns the status of a finished drill. `Ok(Some(_))` means that it passed with a warning.
+/// Returns the status of a finished restore test (drill). `result` is `Ok(warning)` for a pass or `Err(reason)`.
 #[must_use]
 pub fn finished_drill_status(
     status: DrillStatus,
@@ -84,7 +83,7 @@ fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<
     cluster.compared.clone().or(given_up)
 }
 
-/// Returns the most recent time in the drill schedule, or `None` if no new drill is due for that time.
+/// Returns the scheduled time of the restore test (drill) that is due at `now`, or `None` if no drill is due.
 fn due_drill_time(backups: &BackupsView, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
     let last = backups.drill.scheduled.as_ref().map(|it| it.0);

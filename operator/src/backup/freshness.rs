@@ -1,6 +1,6 @@
 //! Computes the `BackedUp` condition and `status.backup`.
 //!
-//! The condition depends on the time, so it can change without any other event.
+//! The condition depends on the age of the latest backup, so it can change even when no Kubernetes object does.
 
 use jiff::{SignedDuration, Span, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -11,13 +11,13 @@ use crate::{
     observe::BackupsView,
 };
 
-/// The grace period between the second consecutive missed scheduled backup and the latest backup counting as too old.
+/// Without `maxAge`, `BackedUp` becomes false this long after two scheduled backups in a row were missed.
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The status, reason and message of the `BackedUp` condition.
 type BackedUpCondition = (bool, &'static str, String);
 
-/// Returns the time at which the latest backup becomes too old, or `None` if it never does.
+/// Returns when a backup taken at `last` becomes too old for the `BackedUp` condition, or `None` if there is no limit.
 fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.
@@ -30,7 +30,7 @@ fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     second.checked_add(MISSED_BACKUP_GRACE_PERIOD).ok()
 }
 
-/// Returns the status, reason and message of `BackedUp`, or `None` if no regular backups or drills are configured.
+/// Returns the `BackedUp` condition as (status, reason, message), or `None` if no backups or drills are scheduled.
 #[must_use]
 pub fn backed_up_condition(
     backups: &BackupsView,

@@ -13,8 +13,8 @@ use object_store::{
     BackoffConfig, GetOptions, GetRange, ObjectStore, Result, RetryConfig, path::Path,
 };
 
-/// The maximum time for which a request is retried. It is under five minutes, because retries reuse the request's
-/// signature and token, and a Google token may expire that soon.
+/// How long a failed request to the backup store is retried. It must be under five minutes: retries reuse the original
+/// signature and token, and a Google token may have only five minutes left.
 pub(super) const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -33,8 +33,8 @@ pub(super) fn retry_config(timeout: Duration) -> RetryConfig {
     }
 }
 
-/// Streams a file, and resumes after a broken connection as long as each connection delivers some data. A large file on
-/// a slow link can outlast any per-request timeout.
+/// Streams a file from the store. If a connection breaks after delivering some data, the download resumes where it
+/// stopped. This is needed because a large file on a slow link can take longer than any request timeout.
 pub(super) fn read_resumable(
     store: &Arc<dyn ObjectStore>,
     path: &Path,
@@ -57,7 +57,7 @@ struct ResumableDownload {
     at: u64,
     size: Option<u64>,
     rest: Option<BoxStream<'static, Result<Bytes>>>,
-    /// Whether any bytes were received since the last reconnect.
+    /// Whether the current connection has delivered any bytes. If not, a broken download is not resumed.
     has_progressed: bool,
 }
 

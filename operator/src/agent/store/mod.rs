@@ -1,8 +1,8 @@
 //! Opens a backup store (S3, GCS, Azure or a volume), and adds configuration hints to its errors.
 //!
-//! Invariants: credentials come only from the user's Secret or ServiceAccount. The node's identity is never used,
-//! because it may have permissions that the user lacks. A store that cannot be listed is rejected, because its backups
-//! could not be found again; a listing that is only denied access is tolerated.
+//! Invariants: credentials come only from the user's Secret or ServiceAccount, never from the node, which may have
+//! permissions that the user lacks. Opening fails if the store cannot be listed, because backups could not be found
+//! again. The one exception is an "access denied" response to the listing, which is ignored.
 
 mod identity;
 
@@ -179,7 +179,7 @@ fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
 
 type OpenResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
-/// Checks up front that the cloud provider issues credentials. A later failure would look like a denial by the store.
+/// Fetches credentials once, so that a failure is attributed to the identity provider and not later to the store.
 async fn check_credentials<C>(
     credentials: &Arc<dyn CredentialProvider<Credential = C>>,
 ) -> Result<(), StoreError> {

@@ -1,7 +1,7 @@
-//! TLS verification for connections to a backup store. Trusts Mozilla's root CAs, the system's, and `ca.crt` in the
-//! store's Secret.
+//! TLS verification for connections to a backup store. Trusts Mozilla's root CAs, the system's root CAs, and the
+//! certificates in the `ca.crt` key of the store's Secret.
 //!
-//! Invariants: an unparsable `ca.crt` is an error. The server may also present a certificate from `ca.crt` directly,
+//! Invariants: an unparsable `ca.crt` is an error. A server certificate that is itself listed in `ca.crt` is accepted,
 //! because many stores use a self-signed certificate.
 
 use std::{error::Error, io, sync::Arc};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::{comma_separated_items, flag_value};
 use crate::api::{EtcdClusterSpec, TlsMode};
 
-/// The cipher suite that HTTP/2 requires. With client TLS, etcd exits unless `cipher-suites` has it or its RSA variant
-/// (Go's `http2.ConfigureServer`).
+/// The ECDSA form of the cipher suite that HTTP/2 requires. If client TLS is on, the `cipher-suites` flag must include
+/// this suite or its RSA form, or etcd exits (see Go's `http2.ConfigureServer`).
 pub(super) const HTTP2_ECDSA_SUITE: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
 const HTTP2_RSA_SUITE: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
 
@@ -18,8 +18,8 @@ const ECDSA_SUITES: [&str; 4] = [
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// The cipher suites that etcd accepts besides `ECDSA_SUITES` (`GetCipherSuite` in etcd's `tlsutil`, which reads Go's
-/// `crypto/tls`).
+/// The cipher suites that etcd accepts in addition to `ECDSA_SUITES`. Source: `GetCipherSuite` in etcd's `tlsutil`
+/// package, which takes the list from Go's `crypto/tls`.
 const OTHER_KNOWN_SUITES: [&str; 23] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",

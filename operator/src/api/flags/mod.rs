@@ -1,10 +1,10 @@
 //! Validates the etcd flags that have no dedicated spec field, and renders them for etcd's configuration file.
 //!
-//! Invariants: no allowed flag is specific to one member, exposes members to unauthorized clients or can lose an
-//! acknowledged write. Users write the same name for every etcd version; the `experimental-` name is substituted for
-//! 3.5.
+//! Invariants: a flag is rejected if it is specific to one member, exposes members to unauthorized clients or can lose
+//! an acknowledged write. Users write the same flag name for every etcd version. The operator adds the `experimental-`
+//! prefix where etcd 3.5 needs it.
 //!
-//! The names are those of `server/embed/config.go` in etcd 3.5, 3.6 and 3.7. Durations are rendered in nanoseconds,
+//! Flag names come from `server/embed/config.go` in etcd 3.5, 3.6 and 3.7. Durations are rendered in nanoseconds,
 //! because etcd reads them as numbers from the file.
 
 mod cipher_suites;
@@ -27,12 +27,12 @@ enum FlagType {
     Number,
     /// An integer with an upper bound, for etcd fields whose type is smaller than `uint64`.
     NumberUpTo(u64),
-    /// A positive integer, for retention limits where 0 would mean unlimited.
+    /// An integer of at least 1. Used for flags that limit how many files etcd keeps, where 0 would mean no limit.
     NumberAbove0,
     Switch,
     Duration,
     DurationAbove0,
-    /// A boolean flag that etcd 3.6 and later replace with the feature gate of this name.
+    /// A boolean flag that became a feature gate in etcd 3.6. Holds the name of the feature gate.
     Gate(&'static str),
 }
 use FlagType::{
@@ -46,13 +46,13 @@ const GO_UINT32: FlagType = NumberUpTo(u32::MAX as u64);
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
-/// The error message for enabling etcd's initial corruption check, by flag or feature gate, as kubeadm does.
+/// The error for a spec that enables etcd's corruption check at start-up, which kubeadm's configuration enables.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would keep healthy members from starting: remove it; spec.options.compactHashCheck detects corruption by majority";
 
 #[derive(Clone, Copy)]
 enum NameInEtcd35 {
     Same,
-    /// The current name with the prefix `experimental-`.
+    /// etcd 3.5 knows the flag under its current name with the prefix `experimental-`.
     Experimental,
     Renamed(&'static str),
 }

@@ -23,7 +23,7 @@ fn is_origin(url: &str) -> bool {
     }
 }
 
-/// Whether `NewTokenProvider` in etcd's `server/auth` accepts `value`, assuming that the key files are valid.
+/// Whether `value` is valid for etcd's `auth-token` flag (`NewTokenProvider` in `server/auth`). Key files are not read.
 pub(super) fn is_valid_auth_token_flag(value: &str) -> bool {
     let mut parts = value.split(',');
     let kind = parts.next();

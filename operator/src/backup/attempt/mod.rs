@@ -2,9 +2,9 @@
 //!
 //! Invariants:
 //! - At most one pod runs at a time.
-//! - A completed backup is never repeated: the pod's result is in the status before the pod is deleted.
-//! - A backup holds the data of the etcd cluster that existed when it was requested. A copied EtcdBackup never backs up
-//!   a later cluster.
+//! - A completed backup is never repeated: the pod is deleted only after its result is saved in the status.
+//! - A backup holds data only from the etcd cluster that existed when the backup was requested. If the EtcdBackup
+//!   object is copied next to a newer cluster, the copy does not back up that cluster.
 //! - Every backup eventually completes or fails.
 
 mod source;
@@ -32,7 +32,7 @@ const INITIAL_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(10);
 /// Requeue interval while a backup waits for its pod or for a prerequisite.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
-/// Requeue interval while a backup waits for another backup, which may finish within seconds.
+/// Requeue interval while a backup waits for another backup to finish. Short, as that may take only seconds.
 const QUEUED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 
 /// The observed state of an EtcdBackup, its cluster and its pod.
@@ -41,7 +41,7 @@ pub struct ObservedBackup<'a> {
     pub cluster: Option<&'a EtcdCluster>,
     /// The current etcd cluster ID, once the cluster has bootstrapped.
     pub cluster_id: Option<&'a String>,
-    /// The pod of the last attempt, if it exists.
+    /// The backup pod of the most recent attempt, if that pod exists.
     pub pod: Option<&'a AgentPod>,
     /// Whether the operator has an image configured for backup pods.
     pub has_image: bool,
@@ -54,16 +54,16 @@ pub struct BackupAttempt {
     /// Name of the member to take the snapshot from.
     pub member: String,
     pub store: Store,
-    /// Whether the pod only looks up a stored backup, because the EtcdBackup refers to an earlier cluster.
+    /// If true, the pod takes no snapshot and only looks for a stored backup. Set for an earlier cluster's EtcdBackup.
     pub only_found: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct BackupStep {
     pub status: EtcdBackupStatus,
-    /// A pod to create before the status is written.
+    /// The backup attempt to start, if any. Its pod must be created before `status` is written.
     pub start: Option<BackupAttempt>,
-    /// Whether to delete the last attempt's pod after the status is written. Earlier pods are always deleted.
+    /// Whether to delete the latest attempt's pod once `status` is written. Pods of older attempts are always deleted.
     pub clean_up: bool,
     /// Names of earlier backups that were pruned from the store.
     pub pruned: Vec<String>,
@@ -76,7 +76,7 @@ impl BackupStep {
         Self { status, start: None, clean_up: false, pruned: Vec::new(), again }
     }
 
-    /// Returns a step that writes `status`, deletes the pod and does not requeue.
+    /// Returns the final step of a backup: write `status`, delete the backup pod and do not requeue.
     fn finish(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
         let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
         Self { clean_up, ..Self::status_only(status, None) }
@@ -131,8 +131,8 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     }
 }
 
-/// Whether this is a failed pre-upgrade backup of an etcd cluster that a restore has since replaced. The operator must
-/// delete the EtcdBackup, so that it takes a new one of the restored cluster before upgrading.
+/// Whether this is a failed pre-upgrade backup, and a restore has since replaced the cluster's data. If so, the
+/// operator must delete this EtcdBackup, so that it can back up the restored data before the upgrade.
 pub(crate) fn is_superseded(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
@@ -147,7 +147,7 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
     }
 }
 
-/// Clears the status's reason and message if they describe a pod that could not start, but not if an attempt failed.
+/// Removes a reason and message saying that the backup could not start. Keeps those that describe a failed attempt.
 fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -157,15 +157,15 @@ fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
     }
 }
 
-/// Returns the backup's current status, with `cluster_id` set to the current etcd cluster if it was unset.
+/// Returns the EtcdBackup's status. If the status has no `cluster_id` yet, fills in the current etcd cluster's ID.
 fn current_status(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     let status = seen.backup.status.clone().unwrap_or_default();
     let cluster_id = status.cluster_id.or_else(|| seen.cluster_id.cloned());
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// Returns the step for a backup whose next pod cannot be created yet. The backup waits, but fails after
-/// `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup or if the API server rejected the pod (`refused`).
+/// Returns the next step for a backup whose pod cannot be created yet, which is normally to wait. After
+/// `BACKUP_RETRY_TIMEOUT`, a scheduled backup fails, as does a backup whose pod the API server rejected.
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,

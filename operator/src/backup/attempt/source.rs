@@ -70,8 +70,8 @@ fn resolve_store<'a>(
     })
 }
 
-/// Selects a healthy voter, preferring followers to spare the leader. Retries and successive backups rotate through the
-/// members, so that one member with diverged data does not affect every backup.
+/// Selects the healthy voter to take the snapshot from. The leader is tried last, to spare it the load. The choice
+/// varies between backups and between attempts, so that one member with diverged data cannot spoil every backup.
 fn select_member<'a>(
     backup: &EtcdBackup,
     cluster: &'a EtcdCluster,
@@ -88,7 +88,7 @@ fn select_member<'a>(
     healthy.get(turn).copied()
 }
 
-/// Hashes the backup's UID, so that different backups start with different source members.
+/// Hashes the backup's UID. The hash picks the member to try first, which spreads backups over the members.
 fn uid_hash(backup: &EtcdBackup) -> usize {
     let uid = backup.metadata.uid.as_deref().unwrap_or_default();
     uid.bytes().map(usize::from).sum()

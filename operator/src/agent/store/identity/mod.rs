@@ -1,7 +1,7 @@
-//! Workload identity for backup stores without static keys: reads the settings that AWS and Azure inject for a
-//! ServiceAccount, and exchanges the ServiceAccount's token with Google.
+//! Authenticates to backup stores with the pod's ServiceAccount (workload identity) instead of static keys. AWS and
+//! Azure inject their settings into the pod. For Google, this module exchanges the ServiceAccount token itself.
 //!
-//! Invariants: only the pod's identity is requested, never the node's, which may have permissions that the user lacks.
+//! Invariants: the node's cloud identity is never used, because the node may have permissions that the user lacks.
 
 use std::{fs, sync::Arc, time::Duration};
 
@@ -72,7 +72,7 @@ pub(super) fn with_aws_workload_identity(
     Ok(builder.with_config(AmazonS3ConfigKey::StsEndpoint, url))
 }
 
-/// The Azure Blob Storage domains. No other host may receive the bearer token, which grants all the pod's permissions.
+/// The Azure Blob Storage domains. The pod's token is sent only to these, because it grants all the pod's permissions.
 const AZURE_BLOB_DOMAINS: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
