@@ -125,8 +125,8 @@ impl DatabaseWriter {
         self.append_to_node(level, item);
     }
 
-    /// Writes the full node at `level` as a page. A branch node first passes its last item on to its successor, so that
-    /// the successor cannot end up with only one child.
+    /// Writes the full node at `level` as a page. A branch node's last child is first moved to the next node of that
+    /// level, so that the next node has at least two children.
     fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
             return self.flush_node(level);

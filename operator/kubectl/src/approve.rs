@@ -16,7 +16,7 @@ use crate::{
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
 };
 
-/// Approval annotations whose action cannot lose writes. For any other approval, the user must confirm first.
+/// The approvals that cannot lose writes. `kubectl etcd approve` sets these annotations without a confirmation prompt.
 const LOSSLESS_APPROVALS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct ApprovalRequest {
     /// The condition message that explains the approval.
     pub says: String,
     annotation: String,
-    /// The annotation value to set. `None` means the current time.
+    /// The value to write to the annotation. If `None`, the time of the approval is written.
     value: Option<String>,
 }
 
@@ -89,13 +89,13 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
 pub async fn approve(
     session: &Session,
     name: &str,
-    word: Option<&str>,
+    action: Option<&str>,
 ) -> Result<String, PluginError> {
-    approve_with_confirmation(session, name, word, |_| true, |_| {}).await
+    approve_with_confirmation(session, name, action, |_| true, |_| {}).await
 }
 
-/// Writes an approval, or lists the pending approvals if `word` is `None`. Calls `is_sure` before an approval that can
-/// lose writes. For a restore, also waits until the operator accepts or rejects it.
+/// Approves the pending `action`, or lists the pending approvals if `action` is `None`. If the action can lose writes,
+/// first asks the user through `confirm`. For a restore, waits until the operator accepts or rejects it.
 ///
 /// # Errors
 /// Fails if the approval is not pending, the user does not confirm, the annotation cannot be written, or the operator
@@ -103,21 +103,21 @@ pub async fn approve(
 pub async fn approve_with_confirmation(
     session: &Session,
     name: &str,
-    word: Option<&str>,
-    is_sure: impl FnOnce(&str) -> bool,
+    action: Option<&str>,
+    confirm: impl FnOnce(&str) -> bool,
     mut progress: impl FnMut(&str),
 ) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let offers = pending_approvals(&cluster.status.clone().unwrap_or_default());
-    let Some(word) = word else { return Ok(format_approvals(session, name, &offers)) };
-    let Some(offer) = offers.iter().find(|it| it.word == word) else {
+    let Some(action) = action else { return Ok(format_approvals(session, name, &offers)) };
+    let Some(offer) = offers.iter().find(|it| it.word == action) else {
         let listed = format_approvals(session, name, &offers);
-        return reject(format!("{name} has no pending approval {word}: {listed}"));
+        return reject(format!("{name} has no pending approval {action}: {listed}"));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
-    let prompt = format!("{details}\nApproving {word} for {name} in {namespace} can lose writes");
-    if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !is_sure(&prompt) {
-        let why = format!("{word} was not approved; confirm at the prompt, or pass --yes");
+    let prompt = format!("{details}\nApproving {action} for {name} in {namespace} can lose writes");
+    if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
+        let why = format!("{action} was not approved; confirm at the prompt, or pass --yes");
         return reject(why);
     }
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
@@ -128,7 +128,7 @@ pub async fn approve_with_confirmation(
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }
     let status = session.format_command("status", name);
-    Ok(format!("{word} is approved for {name}. Run {status} to follow the progress\n"))
+    Ok(format!("{action} is approved for {name}. Run {status} to follow the progress\n"))
 }
 
 fn format_approvals(session: &Session, name: &str, offers: &[ApprovalRequest]) -> String {

@@ -84,7 +84,7 @@ fn no_cluster_error(failure: &(dyn Error + 'static)) -> PluginError {
     PluginError::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
 }
 
-/// Awaits the response headers for at most `limit`. The body has no limit, so that watches and port forwards stay open.
+/// Awaits `response`, failing after `limit`. Only the headers are timed, so watches and port forwards can stay open.
 async fn with_timeout<T>(
     limit: Option<Duration>,
     response: impl Future<Output = Result<T, BoxError>>,
@@ -169,7 +169,7 @@ fn load_kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, Kubeco
     Ok(read)
 }
 
-/// Reads one kubeconfig file. Like client-go, treats an empty value as unset, so that a later file can supply it.
+/// Reads one kubeconfig file. Like client-go, treats empty fields as unset, so that a file merged later can set them.
 fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
     let mut read = Kubeconfig::read_from(file)?;
     for value in [&mut read.current_context, &mut read.kind, &mut read.api_version] {

@@ -45,8 +45,8 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
     Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 
-/// Defines `--kube-as`, which replaces the global `--as` in `shell`, where `--as` names an etcd user. It has the same
-/// clap ID as the global flag, so clap overrides that flag and still stores the value in [`ConnectFlags`].
+/// Defines `--kube-as`. In the `shell` command, `--as` names an etcd user, so Kubernetes impersonation needs another
+/// flag. Reusing the global `--as` flag's clap ID replaces that flag, and stores the value in [`ConnectFlags`].
 fn kube_as_arg() -> Arg {
     Arg::new("impersonate")
         .long("kube-as")
@@ -166,12 +166,12 @@ pub(crate) enum Command {
         /// Name of the EtcdCluster.
         #[arg(value_parser = parse_cluster_name)]
         name: String,
-        /// Name of an EtcdBackup, or @latest; with continuous backup also @REVISION or @TIME.
+        /// What to restore: an EtcdBackup's name, or @latest. With continuous backup, also @REVISION or @TIME.
         backup: String,
         /// Do not ask for confirmation.
         #[arg(long, short)]
         yes: bool,
-        /// How long to wait for the operator; 10m by default, 0 for no limit. The request stays in place afterwards.
+        /// How long to wait for the operator; 10m by default, 0 for no limit. A timeout does not cancel the restore.
         #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
         timeout: Option<Timeout>,
     },

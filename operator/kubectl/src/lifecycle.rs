@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::{PluginError, Session, annotate_if_unchanged, kube_error, plugin_patch_params, reject};
 
-/// How many times `fence` tries to update its annotation. Any concurrent status update causes a conflict and a retry.
+/// How often `fence` tries to write its annotation. A write fails if the operator updates the status at the same time.
 const MAX_FENCE_ATTEMPTS: usize = 10;
 
 /// Pauses the cluster, so that the operator makes no changes to it.
@@ -67,7 +67,7 @@ pub async fn fence(
     reject(format!("every update of EtcdCluster {name} conflicted with another write; try again"))
 }
 
-/// Returns the member's name, and the value of the fencing annotation with that member added or removed.
+/// Returns `member`'s full name and the new list of fenced members, which includes `member` only if `stop` is true.
 fn new_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,

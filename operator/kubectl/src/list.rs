@@ -76,7 +76,7 @@ async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMa
     Some(ready)
 }
 
-/// Returns whether the cluster is healthy, as a sort key, and the cells of its table row.
+/// Returns `(is_healthy, cells)` for the cluster's table row. The flag lets the caller sort unhealthy clusters first.
 fn cluster_row(
     cluster: &EtcdCluster,
     ready: Option<&BTreeMap<String, u32>>,

@@ -92,7 +92,7 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     print_to_stdout(text.trim_end())
 }
 
-/// Prints the consequences, and prompts for confirmation if `--yes` is absent and stdin is a terminal.
+/// Prints `what` and returns whether to proceed: true with `--yes`, false without a terminal, else the user's answer.
 fn ask_to_confirm(what: &str, yes: bool) -> bool {
     if yes || !io::stdin().is_terminal() {
         print_to_stderr(what);

@@ -12,7 +12,7 @@ const RUNBOOKS: [(&str, &str); 5] = [
     ("quorum-loss.md", include_str!("../../../docs/runbooks/quorum-loss.md")),
 ];
 
-/// The URL of the project's repository. It is empty except in release builds.
+/// The URL of the project's repository, for links in runbooks. Empty unless this is a published release.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -60,7 +60,7 @@ pub fn with_absolute_links(section: &str) -> String {
     text
 }
 
-/// Whether a runbook has a section for this reason or alert.
+/// Whether a runbook has a section for `name`, which is a condition reason or an alert name.
 #[must_use]
 pub fn has_section(name: &str) -> bool {
     runbook_sections().any(|text| section_keywords(text).any(|it| it == name))

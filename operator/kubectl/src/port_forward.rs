@@ -34,7 +34,7 @@ const PORT_FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct PortForwarder {
     pods: Api<Pod>,
-    /// Member pod names by IP address. Read only once, because commands are short-lived.
+    /// Member pod names by IP address. Loaded on first use and never refreshed, because plugin commands are short.
     names: Arc<OnceCell<BTreeMap<String, String>>>,
 }
 

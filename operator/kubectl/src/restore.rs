@@ -1,7 +1,7 @@
 //! The `restore` command: validates the target, then asks the operator to replace the cluster's data with a backup.
 //!
-//! Invariant: the annotation contains the current etcd cluster ID, which a restore changes, so a request applies only
-//! once.
+//! Invariant: a request runs only once. Its annotation names the current etcd cluster ID, and a restore changes that
+//! ID.
 
 pub(crate) mod request;
 mod verdict;
@@ -33,9 +33,9 @@ pub async fn restore(
     session: &Session,
     name: &str,
     backup: &str,
-    is_sure: impl FnOnce(&str) -> bool,
+    confirm: impl FnOnce(&str) -> bool,
 ) -> Result<String, PluginError> {
-    restore_with_timeout(session, name, backup, is_sure, Some(DEFAULT_TIMEOUT), |_| {}).await
+    restore_with_timeout(session, name, backup, confirm, Some(DEFAULT_TIMEOUT), |_| {}).await
 }
 
 /// Requests an in-place restore to an EtcdBackup, `@REVISION`, `@TIME` or `@latest`, and waits until it is accepted.
@@ -47,7 +47,7 @@ pub async fn restore_with_timeout(
     session: &Session,
     name: &str,
     backup: &str,
-    is_sure: impl FnOnce(&str) -> bool,
+    confirm: impl FnOnce(&str) -> bool,
     timeout: Option<Duration>,
     mut progress: impl FnMut(&str),
 ) -> Result<String, PluginError> {
@@ -72,7 +72,7 @@ pub async fn restore_with_timeout(
          lost, and the cluster is unavailable until the restore finishes",
         session.namespace
     );
-    if !is_sure(&prompt) {
+    if !confirm(&prompt) {
         return reject("nothing was changed; confirm at the prompt, or pass --yes");
     }
     let value = format!("{id}/{backup}");

@@ -80,7 +80,7 @@ pub async fn run_shell(
     run_ignoring_signals(process, what).await
 }
 
-/// Runs the process to completion, ignoring signals. Exiting on Ctrl-C would leave the private key on disk.
+/// Runs `process` until it exits. Ignores signals such as Ctrl-C, so that the plugin survives to delete the key file.
 async fn run_ignoring_signals(
     mut process: Command,
     what: String,
@@ -97,7 +97,7 @@ async fn run_ignoring_signals(
     }
 }
 
-/// Fails if the startup files of `shell` override `ETCDCTL_ENDPOINTS`, as `etcdctl del` would then hit another cluster.
+/// Fails if `shell`'s startup files change `ETCDCTL_ENDPOINTS`, because `etcdctl` would then act on the wrong cluster.
 async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(), PluginError> {
     let mut probe = Command::new(shell);
     probe
@@ -150,7 +150,7 @@ async fn write_tls_files(
     Ok(())
 }
 
-/// Whether the members' server certificate is valid for 127.0.0.1, which a user-supplied certificate may omit.
+/// Whether the members' server certificate is valid for 127.0.0.1. A user-supplied certificate may lack that address.
 async fn certificate_covers_loopback(session: &Session, name: &str) -> bool {
     let secrets = session.api::<Secret>();
     let Ok(secret) = secrets.get(&format!("{name}-tls")).await else { return true };

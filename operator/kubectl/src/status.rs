@@ -134,7 +134,7 @@ pub(crate) fn format_age(time: SignedDuration) -> String {
     text
 }
 
-/// Describes the members' live state with [`explain`]. If that fails (missing permissions, say), uses `status.members`.
+/// Describes the members by querying them with [`explain`]. If the query fails, shows the members from the status.
 async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
@@ -153,7 +153,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     }
 }
 
-/// Returns the error of the first running member if no running member responds, which suggests a port-forward failure.
+/// If no running member could be queried, returns the first one's error. The likely cause is failed port forwarding.
 fn unreachable_reason(explanation: &Explanation) -> Option<&str> {
     let mut running = explanation.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();

@@ -1,9 +1,9 @@
-//! Takes a full backup: does a linearizable read, downloads and inspects the snapshot, uploads it, writes the manifest,
-//! and prunes expired backups.
+//! Takes a full backup: downloads a member's snapshot, checks and uploads it, writes the manifest (a JSON metadata
+//! file), and deletes expired backups.
 //!
-//! Invariants: the backup contains every write that was acknowledged before the agent started. The manifest is written
-//! last. A backup that is already in the store is not taken again. A backup of the same name from an earlier cluster is
-//! reused only with `--only-found`, or if the EtcdBackup was created within `ASSUME_COPY_WITHIN` of its cluster.
+//! Invariants: the backup has every write acknowledged before the agent started. The manifest is written last. A backup
+//! already in the store is not taken again. A backup that an earlier cluster stored under the same name is reused only
+//! with `--only-found`, or if the EtcdBackup was created within `ASSUME_COPY_WITHIN` after the current cluster.
 
 use std::sync::Arc;
 
@@ -87,8 +87,8 @@ async fn take_and_upload_backup(
     })
 }
 
-/// Returns the backup that `job` requests if the store already has it. This happens if an earlier pod's termination
-/// message was lost, or if the EtcdBackup and its cluster were both recreated and the EtcdBackup lost its status.
+/// Returns the requested backup if the store already has it. That happens in two cases: an earlier agent pod finished
+/// but its result was lost, or the EtcdBackup was recreated together with its cluster and so lost its status.
 pub(super) async fn find_existing_backup(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -125,41 +125,41 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `job` requests the stored backup `taken`, which has the same name and is from the same cluster.
+/// Whether `job` asks for the stored backup `taken` instead of a new one. Both have the same name and cluster.
 ///
-/// It does if both have the same request time. A later request either is a copy of the original EtcdBackup or reuses
-/// its name for a new backup. It counts as a copy if `job.only_found` is set, if both are scheduled backups, or if the
-/// cluster's current `revision` is lower than the backup's.
+/// True if their request times are equal. If `job` is later, it is assumed to come from a recreated EtcdBackup, and the
+/// result is also true, in three cases: `job.only_found` is set; both backups are scheduled; or the cluster's current
+/// `revision` is below the revision of `taken`.
 fn is_same_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
     let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
     let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
     taken.time == job.time || is_copy
 }
 
-/// Whether the stored backup `taken` was requested before this cluster was created. If not, it may belong to another
-/// live cluster with the same name.
+/// Whether the stored backup `taken` is older than the current cluster. A newer backup under another UID must not be
+/// reused, because it may belong to a running cluster that has the same name and shares the store.
 fn predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
     taken.time < job.cluster_since.unwrap_or(job.time)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EarlierBackupMatch {
-    /// The request refers to the earlier backup.
+    /// The request is for the backup that an earlier cluster stored under this name, so that backup is reused.
     Same,
-    /// The request may mean the earlier backup or a new one. The backup fails, as a wrong guess would go unnoticed
-    /// until a restore.
+    /// The request could be for an earlier cluster's backup of this name, or for a new backup. The agent fails instead
+    /// of guessing, because nobody would notice a wrong guess until a restore.
     Unclear,
-    /// The request reuses the name for a new backup.
+    /// The request is for a new backup, and only happens to have the same name as an earlier cluster's backup.
     Other,
 }
 
-/// An EtcdBackup created within this time after its EtcdCluster is assumed to be a copy of an earlier cluster's.
+/// An EtcdBackup created this soon after its EtcdCluster is assumed to refer to an earlier cluster's stored backup.
 const ASSUME_COPY_WITHIN: SignedDuration = SignedDuration::from_mins(10);
-/// An EtcdBackup created at least this long after its EtcdCluster is assumed to request a new backup. Before that, it
-/// could be a copy made during a disaster recovery.
+/// An EtcdBackup created at least this long after its EtcdCluster always means a new backup. One created sooner might
+/// have been re-applied during a disaster recovery, and refer to an existing backup.
 const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// Whether `job` requests a backup of the current data, regardless of the backups already in the store.
+/// Whether `job` can only mean a new backup, so that it is safe to proceed without searching the store for an old one.
 fn requests_current_data(job: &BackupJob) -> bool {
     !job.only_found
         && (job.keep.is_some() || match_earlier_backup(job) == EarlierBackupMatch::Other)

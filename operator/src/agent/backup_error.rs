@@ -1,4 +1,4 @@
-//! The errors of a full backup, and the reason that each reports to the operator.
+//! The errors of a full backup, and their mapping to the `BackupWaitReason` that the operator receives.
 
 use super::{
     StoreError,
@@ -21,7 +21,7 @@ pub enum BackupError {
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] CatalogError),
-    /// Several earlier clusters have a backup with this name.
+    /// The backup to reuse is ambiguous: several earlier clusters of the same name each have a backup with this name.
     #[error(
         "the store has several backups with this name: {}. To take a new backup, choose another \
          name", format_backup_list(.0)
@@ -33,7 +33,7 @@ pub enum BackupError {
          its cluster in spec.bootstrap.restore of a new cluster"
     )]
     Unclear(Box<StoredBackup>),
-    /// The EtcdBackup refers to data that predates this cluster, and the store does not have that backup.
+    /// The EtcdBackup is older than the cluster, so it must refer to an existing backup, but none was found.
     #[error(
         "this EtcdBackup predates the cluster, so the backup cannot be taken again, and it is \
          not among the stored backups of {0}. To restore it, set the original cluster's store, \
@@ -46,7 +46,7 @@ pub enum BackupError {
     Tls(#[from] TlsError),
     #[error("failed to reach member {0}")]
     Unreachable(String, #[source] Box<etcd_client::Error>),
-    /// The member has no leader, or rejected the request.
+    /// The linearizable read before the snapshot failed, because the member has no leader or rejected the request.
     #[error("member {0} cannot serve a linearizable read")]
     Behind(String, #[source] CallFailed),
     #[error("failed to read a snapshot from member {0}")]
@@ -61,13 +61,13 @@ pub enum BackupError {
         member: String,
         /// The last revision in the snapshot.
         sent: i64,
-        /// The revision that the linearizable read returned.
+        /// The member's revision just before the snapshot, according to a linearizable read.
         confirmed: i64,
     },
-    /// The store cannot restore the target of the in-place restore that this backup precedes.
+    /// An in-place restore is planned after this backup, but the store lacks usable files for the restore's target.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchError>),
-    /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.
+    /// A restore is planned after this backup, but no key decrypts its files. Takes precedence over any backup error.
     #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchError>),
     #[error("failed to compress or encrypt the snapshot")]

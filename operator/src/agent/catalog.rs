@@ -124,7 +124,7 @@ pub(super) fn group_log_files<'a>(
     found
 }
 
-/// Lists the files of each cluster that had this name, keyed by UID.
+/// Lists the backup files of every past or present cluster with the name in `cluster`, grouped by cluster UID.
 pub(super) async fn list_files_by_uid(
     store: &Arc<dyn ObjectStore>,
     cluster: &ClusterPath,

@@ -26,7 +26,7 @@ use crate::{
     etcd::{CallFailed, MemberClient},
 };
 
-/// The subdirectory that every etcd data directory contains.
+/// The `member` subdirectory of an etcd data directory. Its presence identifies a data directory.
 const MEMBER_DIR: &str = "member";
 
 /// The maximum wait for the sidecar etcd to serve. Replaying a WAL of several gigabytes is slow.
@@ -81,7 +81,7 @@ async fn list_member_files(
     Ok(files)
 }
 
-/// Takes a snapshot from the sidecar etcd into the staging directory and applies `edit` to it.
+/// Downloads a snapshot to `staging` from the sidecar etcd that serves a copied data directory, then applies `edit`.
 pub(super) async fn fetch_from_sidecar(
     job: &FetchJob,
     folder: &str,

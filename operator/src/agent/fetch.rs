@@ -57,7 +57,8 @@ pub(super) async fn run_fetch(
     Ok(SuccessMessage { done, reached: Some(reached) })
 }
 
-/// Checks the quota and empties the new member's data directory. Call it only once the snapshot is fully staged.
+/// Checks that the snapshot fits the backend quota, then empties the new member's data directory. The snapshot must
+/// already be complete in `staging`, because the deleted data may be the only other copy.
 async fn prepare_volume(
     job: &FetchJob,
     backup: Manifest,
@@ -75,7 +76,7 @@ async fn prepare_volume(
     Ok(AgentOutcome { backup: Manifest { name, ..backup }, pruned: Vec::new() })
 }
 
-/// Downloads a backup taken by the operator into the staging directory and rewrites it to the requested revisions.
+/// Downloads an operator-made backup to `staging`, then applies the target and starting revisions that `job` asks for.
 async fn fetch_cluster_backup(
     job: &FetchJob,
     cluster: &ClusterPath,
@@ -117,7 +118,7 @@ async fn fetch_cluster_backup(
     Ok((stored.manifest, reached))
 }
 
-/// Fails if the staged database reaches the backend quota. etcd would only report that at the first write.
+/// Fails if the downloaded database would fill the backend quota. etcd itself would not notice until the first write.
 async fn check_quota(
     job: &FetchJob,
     staging: &Arc<dyn ObjectStore>,
@@ -132,8 +133,8 @@ async fn check_quota(
     Err(FetchError::Quota { name: name.to_owned(), size, quota })
 }
 
-/// Deletes all files in `data_dir`, such as those of an earlier attempt, because `etcdutl` requires an empty directory.
-/// No member's data is lost: a backup is only fetched for a directory in which no member has run.
+/// Deletes all files in `data_dir`, because `etcdutl` requires an empty directory. Pass only a directory in which no
+/// member has run, or one whose data has already been backed up.
 async fn clear_directory(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), FetchError> {
     let folder = Path::from(data_dir);
     let cleared = async {

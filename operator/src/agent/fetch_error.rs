@@ -182,7 +182,7 @@ impl fmt::Display for NearestRevisions {
 #[derive(Debug, thiserror::Error)]
 pub struct LatestStateIncomplete {
     pub(super) gap: RevisionGap,
-    /// The name of a backup that is newer than the last restorable revision, but whose snapshot is not in the store.
+    /// A newer backup that cannot be used, because the store has its manifest but not its snapshot.
     pub(super) backup: Option<String>,
 }
 
@@ -242,7 +242,7 @@ pub enum RawSnapshotError {
         /// The name of the format, such as `gzip`.
         with: &'static str,
     },
-    /// The file was written by a newer minor version of etcd than `reader`. Such files record no patch version.
+    /// The file is from a newer etcd minor version than `reader`, the version that would restore it.
     #[error(
         "{file} was written by etcd {made}, which {reader} cannot read: set spec.version to a \
          {made} release"

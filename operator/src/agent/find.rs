@@ -26,8 +26,8 @@ use super::{
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
-/// The maximum gap between a restore's target time and the last log timestamp before that time. A running log archiver
-/// writes a timestamp at least every five minutes, so a longer gap means that writes may be missing.
+/// A restore to a time is rejected if the change log has no timestamp within this period before that time. A running
+/// archiver writes a timestamp at least every five minutes, so a longer silence means that writes may be missing.
 const MAX_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy)]
@@ -41,9 +41,9 @@ pub(super) struct BackupQuery<'a> {
     pub(super) prefix: &'a str,
     /// The etcd version that will restore the backup. Backups from a later minor version are skipped.
     pub(super) reader: Option<EtcdVersion>,
-    /// Whether to test the change log, by restoring the previous backup and replaying the log up to the requested one.
+    /// If true, selects the previous backup plus the change log up to the requested backup. This tests the log.
     pub(super) through_log: bool,
-    /// The keys that decrypt the log files, whose timestamps are needed to resolve a target time.
+    /// The decryption keys. A restore to a time needs them to read the timestamps in encrypted log files.
     pub(super) keys: &'a Identities,
 }
 
@@ -53,7 +53,7 @@ impl BackupQuery<'_> {
     }
 }
 
-/// Finds the backup and log files that match `query`. Fails unless exactly one UID of `cluster` has a match.
+/// Finds the backup and log files that match `query`. Fails if none match, or if several same-named clusters match.
 pub(super) async fn select_backup(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -157,8 +157,8 @@ async fn search_cluster_files(
     Ok(found.collect())
 }
 
-/// Selects the backup that precedes `backup`, and the log files between the two. Returns `None` if the log has a gap,
-/// or if the etcd version and keys in `query` cannot read an earlier backup.
+/// Selects an earlier backup plus the log files that lead from it to `backup`, so that a restore tests the change log.
+/// Returns `None` if the log has a gap, or if the etcd version and keys in `query` cannot read the earlier backup.
 async fn select_via_previous_backup(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -192,8 +192,8 @@ async fn select_via_previous_backup(
     Ok(None)
 }
 
-/// Selects a backup from which revision `to` can be restored. Prefers replaying the log onto an earlier backup to
-/// rolling back a later one, because the log records lease TTLs.
+/// Selects a backup from which revision `to` can be restored. The first choice is an earlier backup plus the change
+/// log, because the log records lease TTLs. The fallback is a later backup, with the writes after `to` removed.
 fn select_for_revision(
     mut backups: Vec<StoredBackup>,
     log: &LogFilesByHistory,
@@ -230,8 +230,8 @@ fn select_for_revision(
     Vec::new()
 }
 
-/// Looks up `time` in the change log. Returns the cluster's `HistoryId` at that time, the last revision that the log
-/// records by then, and the log's timestamp for that revision. Returns `None` if the log does not cover `time`.
+/// Converts `time` to a revision using the change log. Returns the `HistoryId` in effect at `time`, the last revision
+/// logged by `time`, and the log timestamp that dates this revision. Returns `None` if the log does not cover `time`.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,

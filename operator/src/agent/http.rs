@@ -42,7 +42,7 @@ use super::{
 };
 use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, error::error_chain};
 
-/// The timeout from the start of a request to the start of its response. Allows for one upload part on a slow link.
+/// How long to wait for a response after starting a request. Long enough to upload one part on a slow link.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// If the store has never responded and DNS lookups have failed for this long, the host name is assumed to be wrong.

@@ -1,6 +1,6 @@
-//! Finds the latest state of a cluster in a store: the highest revision since its last restore or quorum recovery.
-//!
-//! If the store's files show later writes that cannot be restored, the search fails rather than return an older state.
+//! Selects the backup and log files that restore a cluster's latest state: the highest revision since the cluster's
+//! last restore or quorum recovery. If a file needed for that revision is missing, the search fails. It never falls
+//! back to an older state.
 
 use std::sync::Arc;
 
@@ -101,8 +101,8 @@ fn select_latest_state(
     }
 }
 
-/// Returns the newest of the backups that record the most quorum recoveries. Times alone are not enough: a backup's
-/// time is its request time, which may precede a quorum recovery even if the snapshot was taken after it.
+/// Returns the newest backup taken after the latest quorum recovery. Compares recovery counts before times, because a
+/// backup's recorded time is when it was requested, and a recovery may happen between the request and the snapshot.
 fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(HistoryId { cluster, .. }) = history_id_of(&backups[0]) else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
@@ -111,8 +111,8 @@ fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Returns the last revision in orphaned log files: files that are newer than all `backups`, and belong to a
-/// `HistoryId` that has no backup in the store.
+/// Returns the highest revision in log files that are newer than all `backups` but cannot be restored, because the
+/// store has no full backup with their `HistoryId`. Returns `None` if there are no such files.
 fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));

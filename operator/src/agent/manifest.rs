@@ -1,8 +1,8 @@
-//! The manifest format versions, and the store layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db[.zst][.age],json}`.
+//! Backup file names and manifest format versions. A backup is a snapshot (`.db[.zst][.age]`) and a manifest (`.json`
+//! metadata). Both are named `PREFIX/NAMESPACE/NAME/UID/TIME-REVISION-ID`, with the user's prefix unchanged.
 //!
-//! Invariants: a backup exists exactly when its manifest does, which is written last and deleted first. The manifest
-//! and the snapshot share a directory and file stem. A cluster's file names sort by time. The user's prefix is used
-//! verbatim.
+//! Invariants: a backup exists only while its manifest exists, so the manifest is written last and deleted first. A
+//! cluster's file names sort by time.
 
 use std::{fmt, str::FromStr};
 
@@ -30,8 +30,8 @@ pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
     Some(replace_suffix(file, suffix, MANIFEST_SUFFIX))
 }
 
-/// Truncates a long `age` public key for the manifest, which is sent in the size-limited termination message. A whole
-/// post-quantum key would fill half of that message.
+/// Shortens a long `age` public key for the manifest. The manifest must fit in the pod's termination message (4 KiB),
+/// and a whole post-quantum key would take half of that space.
 pub(super) fn truncate_recipient(recipient: &str) -> String {
     const X25519_RECIPIENT_LENGTH: usize = 62;
     match recipient.trim().split_at_checked(X25519_RECIPIENT_LENGTH) {
@@ -51,7 +51,7 @@ impl Manifest {
 pub struct ClusterPath {
     pub namespace: String,
     pub name: String,
-    /// The UID, which distinguishes clusters that had the same name. `None` matches any of them.
+    /// The EtcdCluster's UID, which tells apart clusters that had the same name. `None` matches every UID.
     pub uid: Option<String>,
 }
 
@@ -89,8 +89,8 @@ impl ClusterPath {
         self.path_segments(prefix).map(part).collect()
     }
 
-    /// Returns the cluster's directory, followed by the directory that earlier releases used if that is a different
-    /// one. Those releases escaped the path twice.
+    /// Returns the store directories that may hold the cluster's files: the current one, then the one that older
+    /// operator releases used, if different. The two can differ because older releases escaped paths twice.
     pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
         let mut folders = vec![self.directory(prefix), Path::from(escaped.as_ref())];
@@ -122,7 +122,7 @@ fn short_name_hash(name: &str) -> String {
     hex::encode(&Sha256::digest(name)[..4])
 }
 
-/// Whether `file` may belong to the backup `name`. File names from earlier releases have no hash and always match.
+/// Whether the name hash in `file`'s path matches the backup `name`. Also true for older paths, which have no hash.
 pub(super) fn may_belong_to_backup(file: &Path, name: &str) -> bool {
     let stem = file.filename().and_then(|it| it.split('.').next());
     let own = stem.and_then(|it| it.splitn(3, '-').nth(2));

@@ -1,9 +1,9 @@
 //! Backup agents: programs that run in their own pods to take backups, archive the change log and fetch backups for a
-//! restore. Each reports its result to the operator in its termination message.
+//! restore. Each agent reports its result to the operator in its pod's termination message.
 //!
-//! Invariants: only agents see backup data and store credentials; the operator never does. An agent can be killed at
-//! any point: a partial upload never counts as a backup, and another agent can start over. Agents do not call the
-//! Kubernetes API.
+//! Invariants: the operator never sees backup data or the backup store's credentials; only agents do. Agents never call
+//! the Kubernetes API. An agent can safely be killed at any point, because a partial upload never counts as a backup
+//! and another agent can start over.
 
 mod archiver;
 mod backup;
@@ -110,11 +110,11 @@ pub struct BackupJob {
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: ClusterPath,
-    /// Creation time of the cluster. If the backup is requested soon afterwards, an existing backup with this name from
-    /// an earlier cluster of the same name is reused.
+    /// Creation time of the EtcdCluster. A backup requested within 10 minutes after this time is not taken again if an
+    /// earlier cluster of the same name has already stored a backup called --name.
     #[arg(long)]
     pub cluster_since: Option<jiff::Timestamp>,
-    /// Only look for an existing backup in the store; never take one. For backups whose data predates this cluster.
+    /// Never take a new backup; only find the named one in the store. Used if the backup is older than the cluster.
     #[arg(long)]
     pub only_found: bool,
     /// Name of the backup.
@@ -129,19 +129,19 @@ pub struct BackupJob {
     /// Name of a backup that is in use and must be kept regardless of the retention policy.
     #[arg(long)]
     pub spare: Option<String>,
-    /// Number of quorum recoveries of the cluster. A change log can only continue a backup that records this.
+    /// Number of quorum recoveries of the cluster so far. Without it, continuous backup cannot build on this backup.
     #[arg(long)]
     pub recoveries: Option<u32>,
-    /// Revision or time to which the cluster will be restored after this backup. Fail if the store cannot restore it.
+    /// Target (revision or time) of a restore planned after this backup. Fail if the store cannot restore that target.
     #[arg(long)]
     pub leads_to: Option<RestoreTarget>,
-    /// Name of the backup that will be restored after this one, or `@latest`: fail if it cannot be decrypted.
+    /// Backup (a name or `@latest`) to be restored afterwards. Fail if the --identity keys cannot decrypt that backup.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
-    /// The cluster that the --opens backup belongs to, as NAMESPACE/NAME/UID. Defaults to this cluster.
+    /// The cluster (NAMESPACE/NAME/UID) that owns the backup named by --opens. Defaults to --cluster.
     #[arg(long, requires = "opens")]
     pub opens_of: Option<ClusterPath>,
-    /// An `age-keygen` key file, or a directory of them, for --leads-to and --opens; may be repeated.
+    /// An `age-keygen` key file, or a directory of them, used to check --leads-to or --opens; may be repeated.
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
     /// Compress the snapshot with zstd.
@@ -150,7 +150,7 @@ pub struct BackupJob {
     /// Encrypt to this `age` public key; may be repeated.
     #[arg(long = "recipient", value_name = "KEY")]
     pub recipients: Vec<String>,
-    /// Point-in-time recovery window in hours. The last backup before the window is kept.
+    /// Hours of point-in-time recovery to preserve. The newest backup that is older than this is never pruned.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
     /// Directory for temporary files.
@@ -211,20 +211,20 @@ pub struct FetchJob {
     /// Treat `latest` as a literal backup name.
     #[arg(long)]
     pub by_name: bool,
-    /// Test the change log: restore the previous backup and replay the log up to the named one. If the log does not
-    /// connect the two, restore the named backup directly.
+    /// Test the change log: reach the state of the --from backup by replaying the log onto the backup before it. If the
+    /// log between the two backups is incomplete, restore the --from backup directly.
     #[arg(long)]
     pub through_log: bool,
-    /// Name to report in the result instead of the name of the backup that was fetched.
+    /// Backup name to report in the agent's result. Defaults to the real name of the fetched backup.
     #[arg(long)]
     pub named: Option<String>,
-    /// Restore target: a revision, or a time such as 2026-12-20T10:03:00Z. With `latest`, a backup that reaches the
-    /// target is chosen. By default, a named backup is restored unchanged, and `latest` restores the last write in the
-    /// store.
+    /// Revision or time to restore to, such as 2026-12-20T10:03:00Z. With `--from latest`, a backup that can reach this
+    /// target is chosen automatically. Without --to, a named backup is restored unchanged, and `--from latest` restores
+    /// everything up to the last write in the store.
     #[arg(long)]
     pub to: Option<RestoreTarget>,
-    /// Revision at which the new cluster starts, such as the time of the restore. Forces clients that watched the
-    /// earlier cluster to relist. By default, revisions are unchanged.
+    /// Revision at which the restored cluster starts; a large value, such as one derived from the current time, forces
+    /// clients that watched the old cluster to relist. By default, the backup's revisions are kept.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub begin_at: Option<i64>,
     /// An `age-keygen` key file, or a directory of them, for decryption; may be repeated.
@@ -248,7 +248,7 @@ pub struct FetchJob {
     /// The new member's data directory on the volume. Its contents are deleted.
     #[arg(long)]
     pub data_dir: String,
-    /// Directories on the volume whose data was backed up before an earlier restore. They are deleted to free space.
+    /// Old data directories on the volume to delete, to free space. Each was backed up before an earlier restore.
     #[arg(long)]
     pub backed_up: Vec<String>,
 }
@@ -338,7 +338,7 @@ impl Agent {
         Ok(self.run_boxed(context).await?.map(|it| it.done))
     }
 
-    /// Runs the subcommand as a boxed future, so that it is compiled once here, not again in each calling crate.
+    /// Runs the subcommand. The future is boxed so that its code is compiled only in this crate, not in every caller.
     #[inline(never)]
     fn run_boxed<'a>(&'a self, context: &'a AgentContext) -> BoxFuture<'a, AgentResult> {
         Box::pin(self.run_subcommand(context))

@@ -18,7 +18,7 @@ use super::{BackupJob, ClusterPath, STORE_MOUNT, log::LOG_DIR};
 /// A partial upload that has not been modified for this long is considered abandoned.
 const ABANDONED_UPLOAD_AGE: Duration = Duration::from_secs(3600);
 
-/// Opens a mounted directory as an object store. On the store volume, files are fsynced before their final rename.
+/// Opens the directory `path` as an object store. If `path` is `STORE_MOUNT`, written files are also fsynced.
 ///
 /// # Errors
 /// Fails if the directory does not exist.
@@ -35,8 +35,8 @@ fn open_local_store(path: &str, is_durable: bool) -> object_store::Result<LocalF
 }
 
 impl BackupJob {
-    /// Deletes the partial uploads of killed agents from the store volume. Object store listings hide them, so they
-    /// would fill the volume unnoticed.
+    /// Deletes partial uploads that killed agents left on the backup volume. `object_store` does not list these files,
+    /// so normal pruning misses them and they would fill the volume.
     #[expect(
         clippy::disallowed_methods,
         reason = "file mtimes use the system clock, and only real directories are cleaned up"

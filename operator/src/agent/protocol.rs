@@ -14,7 +14,7 @@ use crate::api::BackupWaitReason;
 pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
      Secret and reference it in";
 
-/// Message fragment for restoring a backup with etcd authentication into a cluster without client certificates.
+/// The end of the error message for restoring a backup that requires login into a cluster without client certificates.
 pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so no client could log in: set spec.tls to give clients \
      certificates";
 
@@ -34,14 +34,14 @@ pub const SNAPSHOT_FILE: &str = "snapshot.db";
 pub const COPIED_DATA_DIR: &str = "copied";
 /// Exit code of a log archiver that needs a new full backup before it can continue.
 pub const EXIT_NEEDS_BACKUP: u8 = 3;
-/// Exit code of an agent whose pod must be recreated, because cloud identities are injected only at pod creation.
+/// Exit code that asks the operator to recreate the agent's pod, because only a new pod gets new cloud credentials.
 pub const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The alias that selects the newest backup.
 pub const LATEST_BACKUP: &str = "latest";
-/// The in-place restore target that means "the highest revision in the store". It is not a valid EtcdBackup name.
+/// The value that requests an in-place restore to the highest stored revision. No EtcdBackup can have this name.
 pub(crate) const LATEST_TARGET: &str = "@latest";
 
-/// The metric with the last revision that the continuous backup has stored.
+/// The name of the log archiver's metric that reports the last revision saved to the backup store.
 pub(crate) const SAVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
 
 /// Environment variables that configure an agent's TLS connection to etcd: the CA bundle, the expected server name, and
@@ -64,7 +64,7 @@ pub struct Manifest {
     /// Whether the backup is a scheduled one, and so subject to the retention policy.
     #[serde(default)]
     pub scheduled: bool,
-    /// The snapshot has every write up to this revision. Backups from earlier releases may also have some later writes.
+    /// The backup's revision: the snapshot has every write up to it. Older operators' backups may have later writes.
     pub revision: i64,
     /// The snapshot's compaction revision, or -1 if it was never compacted.
     pub compact_revision: i64,
@@ -72,14 +72,14 @@ pub struct Manifest {
     pub hash: u32,
     /// The snapshot's size in bytes, before compression and encryption.
     pub size: u64,
-    /// The SHA-256 of the snapshot, excluding its last 32 bytes, which hold the same hash.
+    /// The SHA-256 of the snapshot's database. etcd appends this same hash to the snapshot, as the last 32 bytes.
     pub sha256: String,
     /// The etcd version of the member that the snapshot was taken from.
     pub etcd_version: String,
     /// Whether etcd authentication was enabled. `None` if that was not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
-    /// The cluster ID and the number of quorum recoveries. Earlier releases set this field only with continuous backup.
+    /// The backup's `HistoryId`, as `CLUSTER_ID-RECOVERIES`. Older releases set it only with continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     pub path: String,
@@ -102,7 +102,7 @@ pub struct AgentOutcome {
     pub pruned: Vec<String>,
 }
 
-/// Separates a failure message from its reason. The reason comes last, because the kubelet keeps only a message's end.
+/// Precedes the reason code at the end of a failure message. The code is last because the kubelet cuts off the start.
 const REASON_SEPARATOR: &str = "\nreason=";
 
 /// The termination message of an agent that has succeeded.
@@ -110,7 +110,7 @@ const REASON_SEPARATOR: &str = "\nreason=";
 pub(crate) struct SuccessMessage {
     #[serde(flatten)]
     pub(crate) done: AgentOutcome,
-    /// The state that a restore produced. Absent for other agents and in messages from earlier builds.
+    /// The revision and time that a fetch agent restored. `None` for other agents, and in messages from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reached: Option<RestoredState>,
 }
@@ -124,7 +124,7 @@ impl From<AgentOutcome> for SuccessMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RestoredState {
     pub(crate) revision: i64,
-    /// The data has every write that was acknowledged before this time.
+    /// The time that was restored, if known: the data has every write that etcd acknowledged before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<Timestamp>,
     /// Names of newer backups that were not used, because their snapshots are not in the store.
@@ -136,7 +136,7 @@ pub(super) fn append_reason(message: &str, reason: BackupWaitReason) -> String {
     format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
-/// Splits a termination message into text and reason. Messages from Kubernetes and earlier builds have no reason.
+/// Splits an agent's failure message into its text and its reason code. Only current agents append such a code.
 pub(crate) fn split_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
     let Some((text, name)) = message.rsplit_once(REASON_SEPARATOR) else { return (message, None) };
     let reason = serde_json::from_value(Value::from(name.trim()));

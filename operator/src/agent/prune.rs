@@ -29,8 +29,8 @@ use crate::{
 /// A snapshot without a manifest is deleted once it is this old.
 const ORPHANED_SNAPSHOT_AGE: SignedDuration = SignedDuration::from_hours(24);
 
-/// The size limit for the agent's result, which lists the deleted backups. The kubelet keeps only the last 4096 bytes
-/// of a termination message. Backups that do not fit are deleted next time.
+/// The size limit for the agent's termination message, below the kubelet's 4096 bytes. The message lists the deleted
+/// backups, so pruning stops when the message is full, and continues after the next backup.
 const MAX_TERMINATION_MESSAGE_BYTES: usize = 4000;
 
 /// Pruning stops after this many failed deletions. One locked object must not block the rest, but several failures
@@ -125,8 +125,8 @@ async fn find_prunable_files(
     Ok((backups, orphaned_snapshots(&files, job.time)))
 }
 
-/// Returns the time of the last backup before the point-in-time recovery window, or else of the oldest backup. A
-/// restore to the start of the window needs that backup.
+/// Returns the time of the backup that the oldest point-in-time restore starts from: the newest backup that is at least
+/// `job.log_hours` old, or the oldest backup if all are younger.
 fn base_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()

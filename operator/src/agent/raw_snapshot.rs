@@ -62,9 +62,9 @@ pub(super) async fn fetch_raw_snapshot(
     validate_and_rewrite(job, found, edit, staging).await
 }
 
-/// Metadata of a staged etcd database that has no manifest.
+/// Describes a downloaded etcd database file. Used in place of a manifest for data that the operator did not back up.
 pub(super) struct StagedDatabase {
-    /// The path as the user specified it.
+    /// The database's path as the user wrote it. Used as the backup's name in messages.
     pub(super) name: String,
     pub(super) path: String,
     pub(super) size: u64,
@@ -111,7 +111,7 @@ pub(super) async fn validate_and_rewrite(
     Ok(backup)
 }
 
-/// Returns the paths to try for `file`: with the store's prefix, then without it, as users often include it in `file`.
+/// Returns the store paths to try for `file`: `PREFIX/file`, then plain `file` in case the user included the prefix.
 pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
@@ -122,7 +122,7 @@ pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
     paths
 }
 
-/// Splits a user-supplied path into segments, and escapes only those that are invalid.
+/// Splits a user-supplied path at `/`. A segment is percent-encoded only if `object_store` would reject it as it is.
 fn path_segments(text: &str) -> Vec<PathPart<'_>> {
     let parts = text.split('/').filter(|it| !it.is_empty() && *it != ".");
     parts.map(|it| PathPart::parse(it).unwrap_or_else(|_| PathPart::from(it))).collect()
@@ -151,7 +151,7 @@ async fn find_snapshot_file(
     Err(RawSnapshotError::NotFound { file: paths[0].to_string(), nearby }.into())
 }
 
-/// Reads the two bbolt meta pages at the start of a database. Every write to the database changes one of these pages.
+/// Reads the two bbolt meta pages. Every commit changes one, so comparing two reads shows whether the file is in use.
 async fn read_meta_pages(
     store: &Arc<dyn ObjectStore>,
     found: &ObjectMeta,
@@ -161,7 +161,7 @@ async fn read_meta_pages(
     read.map_err(|error| FetchError::Read(found.location.to_string(), error))
 }
 
-/// Lists a few files in `folder`, or in its nearest non-empty ancestor.
+/// Lists up to `MAX_LISTED_FILES` files under `folder` or its nearest non-empty ancestor, for a "not found" error.
 pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<String> {
     let parts: Vec<PathPart<'_>> = folder.parts().collect();
     for depth in (0..=parts.len()).rev() {
@@ -176,7 +176,7 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
     Vec::new()
 }
 
-/// Passes on the result of a checksum verification, but returns `None` for a member's `db` file, which has no checksum.
+/// Returns `checked`, the result of verifying a checksum. A member's `db` file has no checksum, and gives `Ok(None)`.
 fn allow_missing_checksum(
     checked: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
 pub struct ForwardedStream {
     bytes: DuplexStream,
-    /// The kubelet's error message, if it sends one. `None` once the stream has ended.
+    /// Resolves to the kubelet's error message, if there is one. Taken when the stream ends, which leaves `None`.
     error: Option<BoxFuture<'static, Option<String>>>,
 }
 

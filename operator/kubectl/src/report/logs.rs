@@ -12,7 +12,7 @@ use crate::Session;
 
 /// Maximum number of lines per log. A healthy member writes a few hundred a day.
 const MAX_LOG_LINES: i64 = 2000;
-/// Maximum number of bytes per log, enough for lines of 1 KiB each.
+/// The maximum bytes fetched from each container's log: enough for `MAX_LOG_LINES` lines of about 2 KiB.
 const MAX_LOG_BYTES: i64 = 4 << 20;
 
 pub(super) async fn collect_logs(

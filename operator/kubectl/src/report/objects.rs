@@ -92,7 +92,7 @@ fn to_redacted_yaml(mut object: Value) -> String {
 /// The report keeps only annotations in these domains, because other tools may store whole manifests in annotations.
 const KEPT_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
-/// Container fields that may contain passwords. For the etcd container, only `env` is redacted.
+/// Container fields that the report redacts, as they may hold passwords. In the etcd container, only `env` is redacted.
 const SENSITIVE_FIELDS: [&str; 4] = ["args", "command", "env", "httpHeaders"];
 
 /// Redacts possible secrets, including those in JSON stored as a string, and removes `managedFields`.

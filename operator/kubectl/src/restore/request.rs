@@ -1,8 +1,8 @@
-//! Submits a restore request and waits for the operator's verdict.
+//! Submits a restore request, and waits until the operator accepts or rejects it.
 //!
-//! Invariant: every write uses the `resourceVersion` of the last watch event as its precondition. The plugin therefore
-//! never removes the annotation after the status has reported a running restore, and it never reads a state that is
-//! older than its own last write.
+//! Invariant: every write to the EtcdCluster is conditional on the `resourceVersion` of the last watch event. So the
+//! plugin cannot withdraw a request whose restore has just started, and never acts on a status that is older than the
+//! plugin's own last write.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::verdict::{Verdict, is_restoring, restore_verdict};
 use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_error};
 
-/// The reason why a restore request was not accepted. It also says whether the request's annotation is still set.
+/// Why a restore request failed. The messages also tell the user whether the restore may still start.
 #[derive(Debug, thiserror::Error)]
 enum RequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
@@ -61,9 +61,9 @@ enum WaitError {
     Annotate(#[source] Box<kube::Error>),
 }
 
-/// Sets the restore annotation to `value`, and returns once the operator has accepted it.
+/// Requests a restore by setting the restore annotation to `value`, and waits until the operator accepts the request.
 ///
-/// `cluster` is the state for which the user confirmed the restore.
+/// `cluster` is the EtcdCluster that the user confirmed. No request is made if its UID or cluster ID has changed.
 pub(crate) async fn submit_and_wait(
     session: &Session,
     cluster: &EtcdCluster,
@@ -98,13 +98,13 @@ struct RestoreRequest<'a> {
     cluster_id: String,
     value: &'a str,
     deadline: Option<Instant>,
-    /// The command that removes the annotation.
+    /// The `kubectl` command that withdraws the restore request. Shown to the user in error messages.
     withdraw: String,
 }
 
 impl RestoreRequest<'_> {
-    /// Writes the restore annotation. If an earlier request exists, first removes it and waits until the status no
-    /// longer reports on it.
+    /// Requests the restore by writing its annotation. If an earlier request is present, first removes that request's
+    /// annotation and waits until the status no longer mentions that request.
     async fn submit(&mut self) -> Result<(), RequestError> {
         let mut awaits_cleanup = false;
         loop {
@@ -185,8 +185,8 @@ impl RestoreRequest<'_> {
         }
     }
 
-    /// Sets or removes the annotation. Returns `false` if the cluster has changed since `seen`; the watch then
-    /// delivers the newer state.
+    /// Sets the restore annotation to `value`, or removes it for `None`. Writes nothing and returns `false` if the
+    /// EtcdCluster has changed since `seen` was read.
     async fn annotate(
         &mut self,
         seen: &EtcdCluster,

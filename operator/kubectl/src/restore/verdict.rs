@@ -1,5 +1,5 @@
-//! Reads the operator's verdict on a restore request from the cluster ID, `status.restore` and the condition reasons.
-//! The verdict never depends on message text, which is only shown to the user.
+//! Determines from an EtcdCluster's status whether the operator has accepted or rejected a restore request. Only the
+//! cluster ID, `status.restore` and the condition reasons decide this. Message text is merely shown to the user.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use operator::api::{DEGRADED, EtcdClusterStatus, PROGRESSING, RestorePhase};
@@ -20,7 +20,7 @@ pub(super) enum Verdict<'a> {
     Rejected(&'a str),
 }
 
-/// Returns the operator's verdict on a restore that was requested while the etcd cluster ID was `cluster_id`.
+/// Returns the state of a restore request. `cluster_id` is the etcd cluster ID at request time; a restore changes it.
 pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Verdict<'a> {
     let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
     if is_replaced || find_condition(status, PROGRESSING, &[REASON_RESTORING]).is_some() {
@@ -47,7 +47,7 @@ pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &st
     pending.map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
 }
 
-/// Whether `Progressing` or `Degraded` has the reason `Restoring`. `Progressing` alone may name a restore step instead.
+/// Whether a restore is running. Also checks `Degraded`, because `Progressing` may show a restore step as its reason.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     [PROGRESSING, DEGRADED]
         .iter()

@@ -1,11 +1,11 @@
-//! Handles a detached change log: a log that cannot be restored yet, because it has no full backup to replay onto.
+//! Handles a detached change log: a log that cannot be restored yet, because no full backup reaches its start.
 //!
-//! On a busy cluster, a backup's revision can be compacted, or too old to watch from, by the time its upload ends. The
-//! agent then starts the log at the current revision and keeps writing it while the next backup is taken. The log thus
-//! covers that backup's revision, however long the backup takes.
+//! The log normally starts at a full backup's revision. On a busy cluster, that revision may be compacted or far behind
+//! by the time the backup is uploaded. The archiver then starts a detached log at the current revision, and requests
+//! another backup. The log keeps growing meanwhile, so it continues from that backup however slow the upload is.
 //!
-//! The agent requests a backup through its exit code, and keeps no state between runs. Before it exits, it stores an
-//! empty log file, which tells the next run that the backup has already been requested.
+//! To request the backup, the archiver uploads an empty log file and exits with `EXIT_NEEDS_BACKUP`. When the restarted
+//! archiver finds the empty file, it knows that the request was already made.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,20 +19,20 @@ use super::{
     position::{PositionOrigin, newest_backup_revision},
 };
 
-/// The interval at which the agent exits again to request a full backup, because a request is lost if the pod is
-/// deleted. It exceeds ten minutes, after which the kubelet restarts a container without back-off.
+/// How long the archiver waits for a requested full backup before exiting to request it again. A request is lost if the
+/// pod is deleted. The kubelet restarts a container without back-off only if it has run for over ten minutes.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 #[derive(Clone, Copy)]
 pub(super) struct DetachedLog {
-    /// The lowest revision that a full backup may have for this log to continue from it without a gap.
+    /// The revision just before this log starts. Restoring the log needs a full backup at or after this revision.
     from: i64,
     since: Instant,
 }
 
 impl DetachedLog {
-    /// Returns a `DetachedLog` if `origin` is a log that still lacks a full backup, and `None` otherwise. If no backup
-    /// has been requested yet, returns the error that makes the agent exit and request one.
+    /// Returns the state of a resumed log that still lacks a full backup, or `None` if `origin` is not such a log. If
+    /// the backup has not been requested yet, fails instead, because the archiver requests a backup by exiting.
     pub(super) async fn resume(
         origin: PositionOrigin,
         writer: &mut LogWriter,
@@ -46,8 +46,8 @@ impl DetachedLog {
         Ok(Some(detached))
     }
 
-    /// Whether the store has a full backup onto which this log can be replayed. After [`BACKUP_REQUEST_INTERVAL`]
-    /// without one, returns the error that requests a backup again. `writer` must have no buffered writes.
+    /// Whether the store now has a full backup that makes this log restorable. If none arrives within
+    /// [`BACKUP_REQUEST_INTERVAL`], fails so that the archiver exits and asks again. `writer` must be empty.
     pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,

@@ -30,16 +30,16 @@ pub enum ArchiverError {
     NoBackup(String),
     #[error("a full backup is needed: failed to read the last change log file {0}")]
     Damaged(String, #[source] LogReadError),
-    /// The cluster is not the one that wrote the log, or was reset to an earlier state.
+    /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(
         "the cluster does not match the change log in the store: {0}. After a quorum recovery, \
          increase --recoveries"
     )]
     OtherHistory(String),
-    /// The cluster stopped responding.
+    /// The archiver lost its connection to the cluster, and gave up reconnecting.
     #[error("writes since {until:.0} are not backed up")]
     Lost {
-        /// The store has every write that was acknowledged before this time.
+        /// The time up to which all writes are safely in the backup store.
         until: Timestamp,
         #[source]
         why: ConnectionError,
@@ -49,7 +49,7 @@ pub enum ArchiverError {
     Unreached(#[source] ConnectionError),
     #[error("writes since {until:.0} are not backed up: failed to store {file}")]
     NotStored {
-        /// The store has every write that was acknowledged before this time.
+        /// The time up to which all writes are safely in the backup store.
         until: Timestamp,
         file: String,
         #[source]
@@ -68,8 +68,8 @@ impl ArchiverError {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
 
-    /// Whether the pod must be recreated because it has no workload identity. Only a new pod picks up an identity that
-    /// was added to its ServiceAccount.
+    /// Whether the archiver failed because its pod has no cloud workload identity. Restarting the container cannot
+    /// help: an identity added to the ServiceAccount is injected only into new pods.
     pub(in super::super) fn needs_new_pod(&self) -> bool {
         matches!(self, Self::Store(StoreError::NoIdentity(_) | StoreError::NotIdentified(_)))
     }
@@ -80,7 +80,7 @@ impl ArchiverError {
 pub enum ConnectionError {
     #[error("the connection to the member was lost")]
     Connection(#[from] etcd_client::Error),
-    /// The member has no leader, or rejected the request.
+    /// The linearizable read failed, because the member has no leader or rejected the request.
     #[error("the member cannot serve a linearizable read")]
     Behind(#[from] CallFailed),
     #[error("the member closed the watch")]

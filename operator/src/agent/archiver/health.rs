@@ -12,18 +12,18 @@ use tokio::time::Instant;
 
 use crate::agent::SAVED_REVISION_METRIC;
 
-/// The lower bound of the readiness timeout, so that transient delays do not fail the probe when the interval is short.
+/// The archiver stays ready for at least this long without progress, so that brief delays do not fail its probe.
 const MIN_READINESS_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone)]
 pub(super) struct ArchiverHealth(Arc<Mutex<ArchiveProgress>>);
 
 struct ArchiveProgress {
-    /// The archiver is ready for this long after the store was last up to date.
+    /// How long the backup store may lag behind the cluster before the readiness probe fails.
     timeout: Duration,
-    /// The last time the store was up to date, or the archiver's start time.
+    /// When the backup store last had all of the cluster's writes. Initially, when the archiver started.
     at: Instant,
-    /// Whether the store has been up to date at least once.
+    /// Whether the backup store has caught up with the cluster since the archiver started. Required for readiness.
     has_saved: bool,
     revision: i64,
     bytes: u64,
@@ -43,7 +43,7 @@ impl ArchiverHealth {
         *saved = ArchiveProgress { at: Instant::now(), has_saved: true, revision, bytes, ..*saved };
     }
 
-    /// Publishes the highest revision that the store can restore. Does not affect readiness.
+    /// Sets the saved-revision metric to the highest revision that the store can restore. Does not affect readiness.
     pub(super) fn set_restorable_revision(&self, revision: i64) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).revision = revision;
     }

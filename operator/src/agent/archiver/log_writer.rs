@@ -27,7 +27,7 @@ use crate::{
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
-/// The TTL to record for a lease that expired before the lookup, so that its keys expire soon after a restore.
+/// The TTL logged for a lease that expired before its real TTL could be read. Its keys expire soon after a restore.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 
 pub(super) struct LogWriter {
@@ -38,19 +38,19 @@ pub(super) struct LogWriter {
     file: LogFileBuilder,
     /// When the current log file was started.
     started: Instant,
-    /// Every write that was acknowledged before this time has been received.
+    /// The time up to which every write that etcd acknowledged has reached this writer, whether uploaded or buffered.
     until: Timestamp,
-    /// Every write that was acknowledged before this time is in the store.
+    /// The time up to which every write that etcd acknowledged has been uploaded to the backup store.
     stored: Timestamp,
-    /// The writes of the last revision. Empty if they are unknown.
+    /// The writes of the last archived revision, or empty if unknown. A new watch must deliver the same writes for it.
     writes: RevisionWrites,
-    /// The fingerprint of the last revision, used instead of `writes` if that revision is in an encrypted file.
+    /// A hash of the last archived revision, set on resuming an encrypted log. A new watch is checked against it.
     fingerprint: Option<RevisionFingerprint>,
     recipients: Option<Recipients>,
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
-    /// The etcd version that took the full backup from which a point-in-time restore starts.
+    /// The etcd version that took the full backup which this log continues. Used to detect a downgrade.
     base: Option<String>,
 }
 
@@ -114,7 +114,7 @@ impl LogWriter {
         }
     }
 
-    /// Checks that the cluster is the one that wrote the log, given its `HistoryId` and its current `revision`.
+    /// Fails if the cluster cannot have written this log: its `history` differs, or its `revision` is behind the log.
     pub(super) fn check_same_cluster(
         &self,
         history: HistoryId,
@@ -133,7 +133,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Checks that etcd `version` can read the full backup that the log builds on. A downgrade can prevent that.
+    /// Fails if etcd `version` is too old to read the full backup that the log continues, as after a downgrade.
     pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
         let (Some(base), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
             return Ok(());
@@ -142,8 +142,8 @@ impl LogWriter {
         readable.map_err(|why| ArchiverError::NoBackup(format!("the latest backup {why}")))
     }
 
-    /// Appends `revisions` to the current log file, and uploads the file whenever it is full. After an error, the next
-    /// watch delivers the revisions that were not appended.
+    /// Appends `revisions` to the current log file, and uploads the file whenever it is full. An error loses no
+    /// revisions, because the archiver restarts its watch from the last appended revision.
     pub(super) async fn append_revisions(
         &mut self,
         member: &MemberClient,
@@ -174,7 +174,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Whether `writes` match the last archived revision. They may be a subset, because compaction can drop some.
+    /// Whether `writes` from a new watch match the last archived revision. Writes lost to compaction are allowed.
     fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
         if let Some(fingerprint) = self.fingerprint {
             return fingerprint == RevisionFingerprint::from_writes(writes);
@@ -183,7 +183,7 @@ impl LogWriter {
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
 
-    /// Looks up the TTL of each new lease in `revisions`, and records it before the first write that uses the lease.
+    /// Asks `member` for the TTL of each lease in `revisions` that the log file lacks, and appends the TTLs.
     async fn record_lease_ttls(
         &mut self,
         member: &MemberClient,

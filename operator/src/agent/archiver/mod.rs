@@ -1,8 +1,8 @@
 //! The log archiver: watches a cluster and uploads every write to the backup store within seconds.
 //!
-//! Invariants: the archiver is stateless. It derives its position from the store and from etcd, so it can be killed at
-//! any time, and two instances can run safely. Writes count as stored only after a linearizable read confirms them. If
-//! it needs a full backup to continue, it exits with an error that requests one.
+//! Invariants: the archiver keeps no local state, so it can be killed at any time, and two archivers can run at once.
+//! It reports the store as up to date only after a linearizable read shows that no write was missed. If the log cannot
+//! continue without a new full backup, the archiver exits with an error that requests the backup.
 
 mod detached;
 mod error;
@@ -37,17 +37,17 @@ use log_writer::LogWriter;
 /// The archiver exits after failing for this long, so that its termination message reports the cause.
 const MAX_FAILURE_DURATION: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// The interval at which an idle cluster gets an empty log file, which records that nothing was written.
+/// How often an empty log file is uploaded while the cluster is idle, to record that no writes happened.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
-/// How long the first upload of a log file waits for expired files to be deleted, which frees space in the store.
+/// At startup, how long uploads wait for expired log files to be deleted, in case the backup volume is full.
 const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
-/// The maximum number of revisions that a watch may start behind the cluster. A member blocks writes while it loads a
-/// watcher's whole backlog into memory: 45,000 revisions of 1 KB took 400 MB.
+/// The archiver does not resume a log that is more than this many revisions behind. Catching up would block the
+/// member's writes while it loads all missed revisions into memory: 45,000 revisions of 1 KB took 400 MB.
 const MAX_REVISION_LAG: i64 = 20_000;
 
-/// After this many failed connections in a row, the archiver assumes an outage and publishes the revision that the
-/// store can restore. A member's restart causes fewer failures.
+/// After this many consecutive failed connections, the archiver assumes that the cluster is down, and reports the
+/// store's highest restorable revision as a metric. The restart of a single member stays below this count.
 const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
@@ -114,19 +114,19 @@ struct LogArchiver<'a> {
     folder: Path,
     tls: Option<TlsClient>,
     recipients: Option<Recipients>,
-    /// The log writer. `None` until the first member responds.
+    /// Buffers and uploads the change log. `None` until the archiver has reached a member and found where to resume.
     writer: Option<LogWriter>,
-    /// Whether the log cannot be continued, because etcd cannot send the revisions that follow its end.
+    /// Whether etcd has failed to send the revisions after the log's end, because they were compacted or too large.
     is_log_stuck: bool,
     /// The revision of the full backup that the writer started from. `None` if it continued an existing log.
     starting_backup: Option<i64>,
     /// Set while the current log cannot be restored, because the store has no full backup to replay it onto.
     detached: Option<DetachedLog>,
-    /// Whether a watch response was too large to be sent whole.
+    /// Whether the next watch must ask etcd to split its responses, because an unsplit response was too large.
     needs_fragments: bool,
     /// The number of failed connections since the last upload interval that completed.
     failures: u32,
-    /// The last time a linearizable read confirmed that no write was missed.
+    /// When the archiver last confirmed, by a linearizable read, that it had received all of the cluster's writes.
     confirmed: Instant,
     pruned: Option<Instant>,
     health: ArchiverHealth,
@@ -178,7 +178,7 @@ impl LogArchiver<'_> {
         Err(ArchiverError::NoBackup(why).into())
     }
 
-    /// Uploads the buffered writes after a connection failure. If all members are lost, they may be the only copy.
+    /// Uploads the buffered writes after a connection failure, because the buffer may hold their only surviving copy.
     async fn flush_pending_writes(&mut self) -> Result<(), ArchiverError> {
         let Some(writer) = self.writer.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
         writer.upload_file().await?;
@@ -188,8 +188,8 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection. At [`OUTAGE_FAILURE_THRESHOLD`], publishes the highest revision that the store can
-    /// restore. The operator compares that revision with those of the surviving members when it advises on recovery.
+    /// Counts a failed connection. At [`OUTAGE_FAILURE_THRESHOLD`] failures, sets a metric to the store's highest
+    /// restorable revision. The metric tells the operator whether the store or a surviving member has newer data.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
         if self.failures == OUTAGE_FAILURE_THRESHOLD {
@@ -234,8 +234,8 @@ impl LogArchiver<'_> {
         Ok(writer)
     }
 
-    /// Starts a new log at the cluster's current revision, leaving a gap. The archiver's next run appends to this log
-    /// while the operator takes the full backup that makes it restorable.
+    /// Starts a new change log at the cluster's current revision, which leaves a gap after the old log. The new log
+    /// cannot be restored until the operator has taken another full backup.
     async fn start_detached_log(
         &self,
         member: &MemberClient,

@@ -16,32 +16,32 @@ use crate::agent::{
     packing::read_chunks,
 };
 
-/// The last revision in the store, from which the log archiver resumes.
+/// The point at which the log archiver resumes: the last revision in the backup store, and what is known about it.
 #[derive(Clone, Debug)]
 pub(super) struct ResumePosition {
     pub(super) last: i64,
-    /// The store has every write that was acknowledged before this time.
+    /// The time up to which the backup store has every write that etcd acknowledged.
     pub(super) until: Timestamp,
-    /// The writes of revision `last`. Empty if they are unknown.
+    /// The writes of revision `last`, or empty if unknown. Used to check that the cluster still matches the log.
     pub(super) writes: RevisionWrites,
-    /// The fingerprint of revision `last`, if its log file is encrypted.
+    /// A hash of revision `last`, taken from an encrypted log file's name. It stands in for `writes`, which need a key.
     pub(super) fingerprint: Option<RevisionFingerprint>,
-    /// The etcd version that took the newest full backup, from which a point-in-time restore starts.
+    /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,
     pub(super) origin: PositionOrigin,
 }
 
-/// The kind of stored object that a [`ResumePosition`] comes from.
+/// Whether the log archiver resumes from a full backup, from a restorable change log or from a log that lacks a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PositionOrigin {
-    /// A full backup.
+    /// The archiver resumes from the revision of a full backup.
     Backup,
-    /// A change log that can be replayed onto a full backup in the store.
+    /// The archiver resumes at the end of a change log that is restorable, because it continues a stored full backup.
     Log,
-    /// A log that cannot be restored until the store has a full backup of revision `from` or later.
+    /// The archiver resumes a log that is not restorable yet: it needs a full backup at revision `from` or later.
     Detached {
         from: i64,
-        /// Whether the agent has already requested that full backup. It marks the request with an empty log file.
+        /// Whether the archiver has already asked for the missing backup. An empty last log file records that it has.
         is_requested: bool,
     },
 }
@@ -53,10 +53,10 @@ impl ResumePosition {
     }
 }
 
-/// Returns the position to resume from, or `None` if the store has neither a full backup nor a log of `history`.
+/// Returns where the archiver resumes, or `None` if the store has no full backup and no change log for `history`.
 ///
-/// Prefers the end of the log to a newer full backup, if `can_continue` accepts the log's last revision. This avoids a
-/// gap in the log, so the newer backup can be pruned without losing restore targets.
+/// Resumes at the end of the log, even if a newer full backup exists, unless `can_continue` rejects the log's last
+/// revision. The log then has no gap, so pruning the newer backup later leaves every revision restorable.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -99,7 +99,7 @@ pub(super) async fn find_resume_position(
     }
 }
 
-/// Returns the last revision of the last gap between the log files in `spans`, or 0 if there is no gap.
+/// Returns the highest revision that is missing before or between the log files in `spans`, or 0 if none is missing.
 fn last_missing_revision(mut spans: Vec<LogSpan>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);

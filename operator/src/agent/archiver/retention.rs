@@ -1,7 +1,7 @@
-//! Deletes change log files that the point-in-time recovery window does not need.
+//! Deletes change log files that are too old to be needed for point-in-time recovery.
 //!
-//! Invariants: a store that denies deletion is not an error. Only this cluster's log is touched. Full backups are not
-//! deleted here; their own pruning keeps the last backup before the window.
+//! Invariants: a denied deletion is only logged. Other clusters' files are never touched. Full backups are deleted by
+//! the `prune` module instead, which keeps the backup that the oldest restorable time depends on.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,8 +22,8 @@ use crate::agent::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the log files that precede the oldest full backup that the point-in-time recovery window needs. Also deletes
-/// the log of any `HistoryId` other than `current` if that log ended before the window.
+/// Deletes the change log files that are not needed to restore to any time in the last `job.log_hours` hours. That
+/// includes the whole log from before a restore or quorum recovery, once its last file is older than that.
 pub(super) async fn prune_log(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
@@ -91,16 +91,16 @@ async fn expired_log_files(
     Ok(files.into_iter().filter(is_expired).collect())
 }
 
-/// The full backups of one `HistoryId`, and the time at which its change log ends.
+/// The full backups and the change log's end time for one `HistoryId`. Used to decide which log files have expired.
 #[derive(Default)]
 struct BackupCoverage {
     backups: Vec<(Timestamp, i64)>,
-    /// The time up to which the log has every write.
+    /// The end time of the change log: the latest time up to which the log has every write.
     until: Timestamp,
 }
 
 impl BackupCoverage {
-    /// Returns the revision of the full backup that is needed to restore to `oldest`, the start of the recovery window.
+    /// Returns the revision of the newest backup taken by the time `oldest`, or else of the first backup, or else 0.
     fn base_revision(&self, oldest: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= oldest).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)

@@ -13,14 +13,14 @@ use crate::database::{KeyValue, WriteEvent};
 /// The size limit for an unfragmented watch response. It is enough for a delete of about a million keys.
 const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
 
-/// The largest watch response fragment accepted. A fragment slightly exceeds etcd's request limit (default 1.5 MiB).
+/// The size limit for one fragment of a watch response. Fragments are about etcd's request limit (default 1.5 MiB).
 const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
 pub(super) type RevisionWrites = Vec<WriteEvent>;
 
 pub(super) struct RevisionWatch {
     responses: WatchStream,
-    /// The writes received so far of a revision that may continue in the next fragment.
+    /// The writes of an incomplete revision, held until the next fragment of the watch response arrives.
     partial: RevisionWrites,
 }
 

@@ -14,8 +14,8 @@ pub(in super::super) struct LogChain {
     pub(in super::super) last: i64,
 }
 
-/// Selects the files that cover the revisions after `after`, up to `to` or the first gap. `files` must be sorted by
-/// first revision.
+/// Selects the log files to replay from revision `after + 1` to revision `to`. Stops early if a revision is missing.
+/// `files` must be sorted by first revision.
 pub(in super::super) fn build_log_chain(files: &[LogFileEntry], after: i64, to: i64) -> LogChain {
     let (mut found, mut last): (Vec<LogFileEntry>, i64) = (Vec::new(), after);
     let mut best: Option<&LogFileEntry> = None;

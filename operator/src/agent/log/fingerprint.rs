@@ -1,7 +1,7 @@
-//! A fingerprint of the last revision in an encrypted log file, so that the archiver can recognize that revision
-//! without a decryption key. It is part of the file name: `FIRST-LAST-UNTIL-FINGERPRINT.jsonl.zst.age`.
+//! A hash of the last revision in an encrypted log file, stored in the name: `FIRST-LAST-UNTIL-HASH.jsonl.zst.age`. The
+//! archiver has no decryption key, so on restart it uses the hash to check that the cluster still matches the log.
 //!
-//! Invariants: key and value contents are never hashed, or anyone who can list the store could test guesses at them.
+//! Invariants: keys and values are never hashed. Otherwise anyone who can list the store could verify guesses of them.
 
 use object_store::path::Path;
 use sha2::{Digest, Sha256};
@@ -29,7 +29,7 @@ impl RevisionFingerprint {
         Self(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
     }
 
-    /// Returns the path of the encrypted form of the log file `plain`.
+    /// Turns the unencrypted log file's path `plain` into the encrypted file's path, which includes this fingerprint.
     pub(in super::super) fn encrypted_path(self, plain: &Path) -> Path {
         let suffix = format!("-{:08x}{LOG_FILE_SUFFIX}{ENCRYPTED_SUFFIX}", self.0);
         replace_suffix(plain, LOG_FILE_SUFFIX, &suffix)

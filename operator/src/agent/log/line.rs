@@ -18,9 +18,9 @@ use crate::database::{KeyValue, WriteEvent};
 pub(in super::super) enum LogEntry {
     /// A key was written or deleted.
     Write(WriteEvent),
-    /// The granted TTL, in seconds, of a lease that later lines use.
+    /// A lease's ID and granted TTL in seconds. This entry precedes the writes that use the lease.
     Lease { id: i64, granted: i64 },
-    /// A timestamp: every write that precedes this line in the log had happened by then.
+    /// A timestamp line. All writes earlier in the log happened at or before this time.
     Time(Timestamp),
 }
 

@@ -34,8 +34,8 @@ const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 /// The timestamp format in log file names, the same as for full backups.
 const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-/// Identifies one linear sequence of a cluster's revisions, like a PostgreSQL timeline. A restore changes the cluster
-/// ID. A quorum recovery keeps the ID but may reuse revision numbers, so recoveries are counted too.
+/// Identifies a period in which a cluster's revision numbers are never reused. A new period starts with each restore,
+/// which changes the etcd cluster ID, and with each quorum recovery, which keeps the ID but may reuse revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryId {
     pub cluster: u64,
@@ -72,7 +72,7 @@ pub(super) struct LogSpan {
     pub(super) first: i64,
     /// The last revision in the file, or `first - 1` if it has no writes.
     pub(super) last: i64,
-    /// Every write that was acknowledged before this time is in this file or an earlier one.
+    /// The file's end time. This file and earlier ones hold every write that etcd acknowledged before this time.
     pub(super) until: Timestamp,
 }
 

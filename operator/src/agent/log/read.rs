@@ -10,7 +10,7 @@ use futures::{
 use super::LogEntry;
 use crate::agent::packing::{ChunkStream, UnpackError, decompress_stream};
 
-/// The maximum accepted line length. etcd recommends requests of at most 10 MiB, which is 14 MiB in base64.
+/// The longest log line accepted. Far above etcd's recommended maximum request of 10 MiB (14 MiB in base64).
 const MAX_LINE_BYTES: usize = 256 << 20;
 
 #[derive(Debug, thiserror::Error)]

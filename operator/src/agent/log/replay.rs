@@ -49,7 +49,7 @@ enum ReplayInput {
 struct ReplayCursor {
     file: Path,
     last: i64,
-    /// The number of writes of revision `last` that were read from the current file.
+    /// How many writes of revision `last` the current file has supplied. Also the sub-revision of the next such write.
     writes: i64,
 }
 

@@ -10,9 +10,9 @@ use zstd::stream::write::Encoder;
 use super::{LogEntry, LogSpan};
 use crate::{agent::packing::zstd_encoder, database::WriteEvent};
 
-/// The compressed size at which a file is uploaded early, to bound memory use. One revision may overshoot it.
+/// A log file is uploaded ahead of schedule once it reaches this compressed size, to limit memory use.
 const MAX_LOG_FILE_BYTES: usize = 16 << 20;
-/// The interval between timestamps while revisions keep arriving.
+/// How often a timestamp line is added to the log file while the cluster is receiving writes.
 const TIMESTAMP_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 
 pub(in super::super) struct LogFileBuilder {
@@ -20,14 +20,14 @@ pub(in super::super) struct LogFileBuilder {
     line: Vec<u8>,
     first: i64,
     last: i64,
-    /// The last timestamp in the file.
+    /// The time in the most recent timestamp line of the file.
     dated: Timestamp,
-    /// When the last revision arrived. Reset to `None` once a timestamp line has been written after that revision.
+    /// The arrival time of the newest revision, if no timestamp line has been written since that revision.
     received: Option<Timestamp>,
 }
 
 impl LogFileBuilder {
-    /// Starts a file for the revisions after `last`. All revisions up to `last` must have arrived by `now`.
+    /// Starts a log file at revision `last + 1`. Its first line records that revision `last` had arrived by `now`.
     pub(in super::super) fn starting_after(last: i64, now: Timestamp) -> io::Result<Self> {
         let packed = zstd_encoder()?;
         let mut file =
@@ -70,8 +70,8 @@ impl LogFileBuilder {
         Ok(())
     }
 
-    /// Finishes the file at time `now`, and returns its span and compressed bytes. The caller guarantees that no write
-    /// acknowledged before `until` is missing.
+    /// Appends a final timestamp for `now`, and returns the file's revision range and compressed bytes. `until` becomes
+    /// the file's end time, so the log must already have every write that etcd acknowledged before `until`.
     pub(in super::super) fn finish(
         mut self,
         until: Timestamp,
@@ -82,7 +82,7 @@ impl LogFileBuilder {
         Ok((span, self.packed.finish()?))
     }
 
-    /// Writes a timestamp, unless the clock has not advanced past the previous one.
+    /// Appends a timestamp line for `now`. Does nothing if the file's previous timestamp is `now` or later.
     fn append_timestamp(&mut self, now: Timestamp) -> io::Result<()> {
         if now <= self.dated {
             return Ok(());

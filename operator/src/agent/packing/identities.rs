@@ -1,7 +1,7 @@
-//! Loads `age` secret keys (identities) from files, and explains why none of them decrypts a backup.
+//! Loads `age` secret keys (identities) from files, and reports the likely cause when no key decrypts a backup.
 //!
-//! Invariants: file contents never appear in messages. Text that is not a key is ignored, and is reported only if
-//! decryption fails.
+//! Invariants: error messages never include a key file's contents. Text that is not a valid key is skipped. A malformed
+//! key is reported only if no other key works.
 
 use object_store::{ObjectStoreExt, path::Path};
 
@@ -37,7 +37,7 @@ pub enum DecryptionKeyError {
          a passphrase"
     )]
     NoKey,
-    /// No valid key matches, and at least one key is malformed.
+    /// Decryption failed, and a key file contains a malformed secret key, which may be the one that was needed.
     #[error(
         "it is encrypted, and the secret key on line {line} of {file} is truncated or \
          malformed: copy the key again"

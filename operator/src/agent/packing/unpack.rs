@@ -1,6 +1,6 @@
-//! Streaming decryption and decompression. Magic bytes decide the format, so files from other tools can have any name.
+//! Decrypts and decompresses files as streams. A file's format is detected from its first bytes, not from its name.
 //!
-//! Invariants: a truncated or modified file ends in an error. A wrong key is detected before the first chunk.
+//! Invariants: a truncated or modified file causes an error. A wrong key is reported before any data is returned.
 
 use std::{io, sync::Arc};
 
@@ -36,7 +36,7 @@ pub enum UnpackError {
 }
 
 impl From<io::Error> for UnpackError {
-    /// Converts an I/O error from `age`. Unwraps it if it holds an `UnpackError`, and otherwise classifies it by kind.
+    /// Converts an I/O error from `age` to the `UnpackError` inside it, or else to a truncation or corruption error.
     fn from(error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => Self::Cut,
