@@ -260,8 +260,8 @@ async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     own_image(kube, &namespace, &name).await
 }
 
-/// Returns the namespace of the operator's pod: `mounted`, the content of [`NAMESPACE_FILE`]. If the pod mounts no
-/// ServiceAccount, falls back to `lease_namespace`, although the Lease may be in another namespace.
+/// Returns the namespace of the operator's pod. `mounted` is the content of [`NAMESPACE_FILE`], which is empty if no
+/// ServiceAccount is mounted. In that case the best guess is `lease_namespace`.
 fn pod_namespace(mounted: &str, lease_namespace: Option<String>) -> Option<String> {
     Some(mounted.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
 }

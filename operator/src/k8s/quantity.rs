@@ -79,7 +79,7 @@ pub fn normalize(text: &str) -> String {
     }
 }
 
-/// Rounds a quantity with the suffix `m` up to whole units. Kubernetes stores `1.2Gi` in thousandths of a byte.
+/// Rounds a quantity in thousandths (suffix `m`) up to whole units. Kubernetes converts sizes such as `1.2Gi` to `m`.
 #[must_use]
 pub fn round_up_to_units(quantity: Quantity) -> Quantity {
     match to_thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {

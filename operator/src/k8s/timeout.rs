@@ -18,9 +18,9 @@ use tower::{BoxError, Layer, Service};
 
 /// Timeout for API reads, status writes and events. Even a busy API server responds within this time.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Timeout for writes that go through admission. It is longer than the timeout of an unresponsive webhook: webhooks run
-/// in sequence, each for 10 s by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control",
-/// timeouts).
+/// Timeout for writes that pass through admission webhooks. It outlasts an unresponsive webhook, for which the API
+/// server waits 10 s by default and 30 s at most. Webhooks run in sequence (Kubernetes documentation, "Dynamic
+/// Admission Control", timeouts).
 pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The API server did not respond within [`REQUEST_TIMEOUT`].
@@ -82,7 +82,7 @@ where
     }
 }
 
-/// Whether admission webhooks may delay the request. Reads, status writes and events are assumed not to be intercepted.
+/// Whether admission webhooks may delay the request: true for all writes except status updates and Kubernetes Events.
 fn is_subject_to_admission(method: &Method, uri: &Uri) -> bool {
     let is_report =
         uri.path().ends_with("/status") || uri.path().starts_with("/apis/events.k8s.io/");

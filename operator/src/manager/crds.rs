@@ -198,7 +198,7 @@ fn tolerate_forbidden(error: kube::Error) -> Result<InstallOutcome, kube::Error>
     }
 }
 
-/// Returns the revision in a CRD's annotation. Defaults to 1, because the first release did not set it.
+/// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 fn crd_revision(crd: &impl ResourceExt) -> u32 {
     let written = crd.annotations().get(api::CRD_REVISION_ANNOTATION);
     written.and_then(|it| it.parse().ok()).unwrap_or(1)

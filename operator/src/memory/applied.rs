@@ -17,20 +17,20 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-/// How long a write is remembered. It covers most of the watch lag of an overloaded API server; normal lag is
-/// milliseconds.
+/// How long the operator remembers its own write. This covers most of the time by which the caches lag behind an
+/// overloaded API server; normally they lag by milliseconds.
 const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct RecentWrites {
     /// Recently applied objects, keyed by `KIND NAME`.
     objects: BTreeMap<String, AppliedObject>,
-    /// The recently superseded `resourceVersion` of each object, keyed by `KIND NAME`.
+    /// For each object (`KIND NAME`), a `resourceVersion` that is known to be stale, and when that became known.
     superseded: BTreeMap<String, (String, Instant)>,
-    /// Fingerprint of the inputs at the last check that found no drift. The check is skipped while they are unchanged,
-    /// because rendering and comparing objects is most of the cost of an idle reconcile.
+    /// Hash of the inputs of the last drift check that found the live objects in sync with the spec. The next check is
+    /// skipped if the hash is the same, because building and comparing objects is most of an idle reconcile's cost.
     unchanged: Option<u64>,
-    /// Hash of each pod spec or port list to which a webhook adds fields on every write, keyed by `KIND NAME`.
+    /// Hashes of the pod specs and port lists that a mutating webhook is known to extend. The key is `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
 }
 
@@ -60,8 +60,8 @@ fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 impl ReconcileMemory {
-    /// Whether the extra fields in `part` are known to come from a webhook, which adds them back after every removal.
-    /// `part` is the pod spec or the ports of `object` (`KIND NAME`).
+    /// Whether a mutating webhook is known to add the unexpected fields in `part`, so that removing them is pointless.
+    /// `part` is the pod spec or the port list of `object`, which has the form `KIND NAME`.
     #[must_use]
     pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
         self.with_cluster(cluster, |state| {
@@ -69,14 +69,14 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that the operator removed the extra fields in `part`, and that a webhook added them back.
+    /// Records that a mutating webhook re-added fields that the operator removed from `part`, a pod spec or port list.
     pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, part: &Value) {
         self.with_cluster(cluster, |state| {
             state.applied.webhook_additions.insert(object, content_hash(part))
         });
     }
 
-    /// Whether `desired` was recently applied to `object` and the cache still shows the same `resourceVersion`, `seen`.
+    /// Whether this write is a repeat: `desired` was just applied, and the cached `resourceVersion` is still `seen`.
     #[must_use]
     pub fn is_already_applied(
         &self,
@@ -110,7 +110,7 @@ impl ReconcileMemory {
         self.with_cluster(cluster, |state| state.applied.objects.insert(object, applied));
     }
 
-    /// Whether the API server is known to have a newer `resourceVersion` of `object` (`KIND NAME`) than `version`.
+    /// Whether `version` is known to be a stale `resourceVersion` of `object`, which has the form `KIND NAME`.
     #[must_use]
     pub fn is_superseded(&self, cluster: &EtcdCluster, object: &str, version: &str) -> bool {
         self.with_cluster(cluster, |state| {
@@ -124,13 +124,13 @@ impl ReconcileMemory {
         self.with_cluster(cluster, |state| state.applied.superseded.insert(object, superseded));
     }
 
-    /// Whether an earlier drift check, whose inputs had this `fingerprint`, found all objects in sync with the spec.
+    /// Whether the live objects are already known to match the spec. `fingerprint` hashes the inputs of the comparison.
     #[must_use]
     pub fn is_known_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster(cluster, |state| state.applied.unchanged == Some(fingerprint))
     }
 
-    /// Records that the drift check, whose inputs had this `fingerprint`, found all objects in sync with the spec.
+    /// Records that the live objects match the spec. `fingerprint` is a hash of the inputs of that comparison.
     pub fn record_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
         self.with_cluster(cluster, |state| state.applied.unchanged = Some(fingerprint));
     }

@@ -12,8 +12,8 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 const MIN_DELAY: Duration = Duration::from_millis(100);
-/// Each delay is the total wait so far divided by this number. Delays therefore grow by 5 %, and the end of a wait is
-/// noticed at most 5 % late.
+/// The requeue delay is the time waited so far, divided by this number. So each delay is 5 % longer than the last, and
+/// the operator notices the end of a wait at most 5 % late.
 const BACKOFF_DIVISOR: u32 = 20;
 
 pub(super) struct BackoffState {

@@ -28,7 +28,7 @@ pub(super) struct CachedCertificates {
 }
 
 impl ReconcileMemory {
-    /// Returns the cached certificates if their inputs had this `fingerprint` and the entry has not expired.
+    /// Returns the cached certificates, unless the entry has expired or `fingerprint`, the hash of the inputs, differs.
     #[must_use]
     pub fn cached_certificates(
         &self,
@@ -42,7 +42,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Whether it is time to check for deleted Secrets. Returning `true` restarts the interval.
+    /// Whether it is time to check that the certificate Secrets still exist. A `true` result resets the timer.
     #[must_use]
     pub fn is_secret_check_due(&self, cluster: &EtcdCluster) -> bool {
         self.with_cluster(cluster, |state| {
@@ -53,8 +53,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches the result of reconciling the certificates. `settled` means that no work remains. `validity` is the
-    /// remaining lifetime of the members' certificates. Expired ones block all clients, so they are rechecked often.
+    /// Caches the result of reconciling the certificates. The entry expires sooner if work remains (`settled` is false)
+    /// or if `validity`, the certificates' remaining lifetime, is zero: expired certificates block all clients.
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,

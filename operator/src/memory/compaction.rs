@@ -1,7 +1,7 @@
-//! Infers whether a compaction is still running.
+//! Infers whether an etcd compaction is still running.
 //!
-//! etcd does not report this, but the in-use database size keeps falling during one (about a minute for 2 GiB). A newly
-//! started operator assumes that one is running until the sizes have been stable.
+//! etcd does not report this, but the database's in-use size keeps falling during a compaction (about a minute for 2
+//! GiB). A newly started operator assumes that a compaction is running until it has seen stable sizes.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 
-/// A compaction counts as finished once no database has shrunk for this long. Longer than an idle cluster's reconcile
-/// interval.
+/// A compaction is assumed to be finished once no database has shrunk for this long. The period is longer than the
+/// interval between reconciles of an idle cluster.
 const DB_SIZE_STABLE_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Default)]

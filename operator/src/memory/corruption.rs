@@ -1,7 +1,7 @@
 //! Caches the result of comparing the members' data after a CORRUPT alarm.
 //!
-//! The comparison makes etcd read all keys, so the result is kept for minutes. It stays valid because etcd accepts no
-//! writes during the alarm, and it is dropped when the alarm clears.
+//! The comparison makes etcd read all keys, so the result is kept for five minutes or until the alarm clears. The
+//! result cannot become outdated meanwhile, because etcd accepts no writes during the alarm.
 
 use std::{collections::BTreeSet, time::Duration};
 

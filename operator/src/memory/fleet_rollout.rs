@@ -23,8 +23,8 @@ pub(super) struct RolloutSlot {
 }
 
 impl ReconcileMemory {
-    /// Returns `None` if the cluster may restart its `outdated` members, and records that it is doing so. Otherwise
-    /// returns why it must wait. `edited` means that a user's edit caused the rollout, which then never waits.
+    /// Asks for permission to restart the cluster's `outdated` pods, as only a few clusters may restart at once.
+    /// Returns `None` if granted, or the reason to wait. Always granted if a user's edit caused the rollout (`edited`).
     #[must_use]
     pub fn request_rollout_slot(
         &self,

@@ -45,7 +45,7 @@ type ClusterKey = (String, String);
 /// In-memory state of all clusters, kept between reconciles to avoid repeated requests.
 pub struct ReconcileMemory {
     alive: Store<EtcdCluster>,
-    /// Boxed, because about half of a `BTreeMap`'s slots are empty.
+    /// The state of each cluster, boxed to save memory, because about half of a `BTreeMap`'s slots are empty.
     clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
 }
 

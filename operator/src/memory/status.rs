@@ -1,7 +1,7 @@
-//! Tracks statuses that were written to or read from the API server but that the cache does not show yet.
+//! Remembers versions of an EtcdCluster's status that are newer than the one in the cache.
 //!
-//! Invariants: a reconcile starts from the last written status until the cache shows another version of the cluster. An
-//! API server response counts as current for [`RESPONSE_TTL`], because even a healthy watch can lag that much.
+//! Invariants: a reconcile starts from the last written status until the cache shows a new `resourceVersion`. A
+//! response from the API server is trusted for [`RESPONSE_TTL`], because even a healthy watch can lag that much.
 
 use std::time::Duration;
 
@@ -42,8 +42,8 @@ impl StatusMemory {
 }
 
 impl ReconcileMemory {
-    /// Returns the status that a reconcile starts from: the last written one if the cache has not caught up, else the
-    /// cached one.
+    /// Returns the status at the start of a reconcile. This is the status of the cached `cluster`, unless the operator
+    /// has written a newer status that the cache does not show yet.
     #[must_use]
     pub fn starting_status(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
         self.with_cluster(cluster, |state| {
@@ -64,13 +64,13 @@ impl ReconcileMemory {
         });
     }
 
-    /// Records a status that was written outside the reconcile loop, possibly while a reconcile is running.
+    /// Records a status that a background task wrote, so that a reconcile running at the same time can adopt it.
     pub fn record_concurrent_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         self.record_status_write(cluster, status);
         self.with_cluster(cluster, |state| state.status.is_concurrent = true);
     }
 
-    /// Returns the status that was written outside the running reconcile, if any. Returns each status only once.
+    /// Returns the status that a background task wrote during the current reconcile, if any. Later calls return `None`.
     #[must_use]
     pub fn take_concurrent_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.with_cluster(cluster, |state| {

@@ -10,8 +10,8 @@ use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
 const SYNCED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Recheck interval for a cluster without users. A check costs one etcd call, and finds any users that a previous
-/// operator process created.
+/// Interval between checks of etcd's users if the cluster has no EtcdUsers. The check takes one etcd call, and finds
+/// users left over from before the operator restarted.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -33,7 +33,7 @@ pub enum UserSyncOutcome {
 }
 
 impl ReconcileMemory {
-    /// Whether the users need no check now: the inputs of the last check had this `fingerprint`, and no recheck is due.
+    /// Whether syncing etcd's users can be skipped: the last sync is recent, and its inputs hashed to `fingerprint`.
     #[must_use]
     pub fn is_user_sync_current(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster(cluster, |state| {

@@ -67,7 +67,7 @@ struct ClusterGauges {
     last_backup: Option<i64>,
     /// Whether members present the desired certificate. `None` without TLS.
     certificates_valid: Option<bool>,
-    /// Unix time at which the first certificate expires.
+    /// Unix time of the earliest expiry among the cluster's certificates.
     certificate_expiry: Option<i64>,
 }
 
@@ -314,7 +314,6 @@ impl Collector for ClusterCollector {
     }
 }
 
-/// The samples of one metric for one cluster, each with its additional labels.
 type Samples = Vec<(Vec<Label>, f64)>;
 
 fn single_sample(value: f64) -> Samples {

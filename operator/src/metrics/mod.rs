@@ -1,7 +1,7 @@
 //! The operator's Prometheus metrics and readiness state.
 //!
-//! Invariants: a cluster's series are removed when it is deleted or leadership is lost. A value that was not observed
-//! has no series, so it is never mistaken for a healthy one.
+//! Invariants: a cluster's time series are removed when the cluster is deleted or this operator loses the leader
+//! election. An unknown value is omitted, so that it cannot be mistaken for a healthy value.
 
 mod clusters;
 mod requests;

@@ -51,8 +51,8 @@ fn build_claim(
     Some(claim)
 }
 
-/// Builds the pod as the StatefulSet controller does. The name may be that of an existing pod, because the API server
-/// reports a name conflict only after all admission checks have passed.
+/// Builds a member's pod for a dry-run create, as the StatefulSet controller would. A pod of that name may already
+/// exist: the API server runs all admission checks before it reports a name conflict.
 fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;

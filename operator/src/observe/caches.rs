@@ -49,8 +49,8 @@ pub struct Stores {
     pub config_maps: Store<Packed<ConfigMap>>,
     pub services: Store<Packed<Service>>,
     pub budgets: Store<Packed<PodDisruptionBudget>>,
-    /// NetworkPolicies. Startup does not wait for this cache, because the RBAC role of earlier releases does not allow
-    /// the watch.
+    /// Cache of NetworkPolicies. Startup does not wait for it to sync, because an RBAC role from an earlier operator
+    /// release does not allow watching NetworkPolicies.
     pub policies: Store<Packed<NetworkPolicy>>,
     /// EtcdUsers. Startup does not wait for this cache; users are unknown until it has synced.
     pub users: Store<EtcdUser>,
@@ -94,8 +94,8 @@ impl Stores {
         filled.boxed().shared()
     }
 
-    /// Returns the cluster's cached objects. Leftovers of a deleted cluster with the same name stay visible, so that
-    /// they can be updated or waited for, but their members and configuration are not attributed to this cluster.
+    /// Returns the cluster's cached objects. Objects left by a deleted cluster with the same name are included, so that
+    /// the operator can update them or wait for their deletion. That cluster's pods and etcd configuration are not.
     #[must_use]
     pub fn cluster_objects(
         &self,
@@ -134,15 +134,15 @@ impl Stores {
         ClusterObjects { observed, live }
     }
 
-    /// Returns the agent pod with this name, if the cluster owns it.
+    /// Returns the state of the backup or restore pod called `name`, if this cluster owns that pod.
     #[must_use]
     pub fn agent_pod(&self, name: &str, identity: &ClusterIdentity) -> Option<AgentPod> {
         let pod = get_shared(&self.pods, name, &identity.namespace)?;
         views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
 
-    /// Returns the restore pod. The pod counts as failed if `spec.tls` has changed the peer URL since the pod was
-    /// created, because no member can use the data that it restores.
+    /// Returns the state of the restore pod. The state is `Failed` if an edit of `spec.tls` has changed the peer URL
+    /// since the pod was created: the restored data would contain the old URL, and no member could use it.
     pub(crate) fn restore_pod(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
         let pod = get_shared(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
@@ -177,16 +177,16 @@ impl Stores {
         self.live_objects_with_adoptable_pvcs(identity, None)
     }
 
-    /// Returns the cluster's cached objects, plus the PVCs of the deleted cluster with the UID `given`, which the user
-    /// has approved for adoption.
+    /// Returns the cluster's cached objects. If the user has approved adopting the PVCs of a deleted cluster,
+    /// `adopt_uid` is that cluster's UID, and the result includes those PVCs.
     fn live_objects_with_adoptable_pvcs(
         &self,
         identity: &ClusterIdentity,
-        given: Option<&String>,
+        adopt_uid: Option<&String>,
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
         let stateful_set = get_cloned(&self.stateful_sets, &identity.name, namespace);
-        let volumes = self.claim_template_name(identity, stateful_set.as_ref(), given);
+        let volumes = self.claim_template_name(identity, stateful_set.as_ref(), adopt_uid);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
         let claims = (0..=crate::api::MAX_CLUSTER_SIZE)
             .filter_map(|o| Some((o, get_cloned(&self.claims, &named.pvc_name(o), namespace)?)));
@@ -209,13 +209,13 @@ impl Stores {
         }
     }
 
-    /// Returns the name of the cluster's volume claim template. Takes it from `set` if the cluster owns `set`, else
-    /// from the cluster's PVCs, else from the PVCs of the earlier cluster with the UID `given`, which it will adopt.
+    /// Returns the name of the volume claim template. The first available source wins: `set`, if the cluster owns it;
+    /// the cluster's PVCs; the PVCs to be adopted from the deleted cluster whose UID is `adopt_uid`.
     fn claim_template_name(
         &self,
         identity: &ClusterIdentity,
         set: Option<&StatefulSet>,
-        given: Option<&String>,
+        adopt_uid: Option<&String>,
     ) -> Option<String> {
         match set.filter(|set| views::is_owned_by_cluster(*set, identity)) {
             Some(set) => {
@@ -224,7 +224,7 @@ impl Stores {
             }
             None => {
                 let of = |uid| claim_prefix_for_uid(&self.claims, identity, uid);
-                of(&identity.uid).or_else(|| of(given?.trim()))
+                of(&identity.uid).or_else(|| of(adopt_uid?.trim()))
             }
         }
     }

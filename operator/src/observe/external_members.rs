@@ -38,11 +38,11 @@ pub struct ExternalMembers {
     pub answers: BTreeMap<String, Result<MemberReport, String>>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
-    /// IDs of the members that the leader has no connection to. Covers only learners and unresponsive external voters.
+    /// IDs of the learners and unresponsive external voters that the leader has no connection to.
     pub unreached: BTreeSet<u64>,
-    /// Whether the leader's peer connections could not be read, so that `unreached` is unknown.
+    /// Whether reading the leader's metrics failed. If so, it is unknown which members the leader is connected to.
     pub reach_is_unknown: bool,
-    /// The cluster to join, until this cluster has joined it.
+    /// The existing etcd cluster that `spec.bootstrap.join` names. `None` after the join.
     pub host: Option<JoinTarget>,
 }
 
@@ -72,7 +72,7 @@ pub struct JoinTargetMember {
     pub report: MemberReport,
     /// The member's backend quota in bytes. Some etcd releases do not report it.
     pub quota: Option<i64>,
-    /// Whether the operator can read `/metrics` at its client URL.
+    /// Whether the operator can read `/metrics` at the member's client URL.
     pub serves_metrics: bool,
 }
 
@@ -87,8 +87,8 @@ pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
 }
 
 impl ExternalMembers {
-    /// Collects the known client URLs of external members, without querying them. Collects none once the cluster is
-    /// scaled to 0 and all of this operator's members have left the etcd cluster.
+    /// Collects the client URLs of members that this operator does not run, from the spec and status of `cluster`. The
+    /// result has no URLs if `spec.size` is 0 and the operator's own members have all left the etcd cluster.
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
@@ -124,16 +124,16 @@ impl ExternalMembers {
     }
 }
 
-/// Whether an older CRD may have pruned `status.guest`, which records that this cluster joined an external one. That
-/// CRD also prunes members' `endpoints`, so the sign is a majority of voters that are external and have no `endpoints`.
+/// Whether an outdated CRD seems to have dropped `status.guest`, the flag that says that this cluster joined an
+/// external one. Such a CRD also drops `endpoints`, so this is true if most voters are external and lack `endpoints`.
 pub(super) fn is_join_status_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
 }
 
-/// Fetches the status at each of `urls`. Once `members` distinct members have responded, waits only briefly for the
-/// remaining URLs, because one member may have several.
+/// Fetches the etcd status from each of `urls`. `members` is the number of members expected. A member may have several
+/// URLs, so once all members have responded, the remaining URLs get only a short timeout.
 pub(super) async fn fetch_statuses(
     urls: &BTreeSet<String>,
     members: usize,
@@ -262,7 +262,7 @@ async fn fetch_member_details(
 }
 
 const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes";
-/// Metric that shows, per peer, whether the member is connected to it.
+/// etcd's metric that shows which peers a member is connected to. It has one series per peer.
 const ACTIVE_PEERS_METRIC: &str = "etcd_network_active_peers";
 
 async fn fetch_metrics_at(
@@ -282,11 +282,10 @@ async fn fetch_metrics_at(
     None
 }
 
-/// Returns the learners and unresponsive external voters that the leader is not connected to, or `None` if the leader's
-/// metrics cannot be read.
+/// Returns the IDs of members that the leader has no connection to, or `None` if the leader's metrics are unreadable.
 ///
-/// etcd would promote a disconnected learner and then count it towards quorum. etcd rejects new members while a voter
-/// is disconnected.
+/// Only two kinds of member are checked. Learners: etcd would promote a disconnected learner and count it towards
+/// quorum. Unresponsive external voters: etcd rejects new members while a voter is disconnected.
 pub(super) async fn unreachable_from_leader(
     identity: &ClusterIdentity,
     observed: &Observed,

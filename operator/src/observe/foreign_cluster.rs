@@ -7,8 +7,8 @@ use crate::{cluster::identity::ClusterIdentity, etcd::MemberReport};
 
 const FREE_PORTS_HINT: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
 
-/// If the observed membership belongs to a foreign etcd cluster, discards that cluster's reports and returns `true`.
-/// The caller must then read the membership again.
+/// Discards the status reports of an unrelated etcd cluster that answers at a pod's address, if the member list came
+/// from that cluster. Returns `true` if any were discarded; the caller must then read the member list again.
 pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut Observed) -> bool {
     let Membership::Known { cluster_id, members } = &observed.membership else { return false };
     let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
@@ -20,8 +20,8 @@ pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut
     discard_reports_where(observed, |_, report| report.cluster_id == foreign)
 }
 
-/// Discards reports with a foreign cluster ID from pods whose etcd container has exited. Works even if the foreign etcd
-/// has no leader.
+/// Discards status reports that must come from an unrelated etcd on the same node: the cluster ID differs, and the
+/// pod's own etcd has exited. This check needs no member list, so it works even if the unrelated etcd has no leader.
 pub(super) fn discard_exited_pod_reports(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.
@@ -55,8 +55,8 @@ fn discard_reports_where(
     has_discarded
 }
 
-/// Returns an explanation if the pod's etcd exited because a port is in use. This is the only sign of a foreign etcd
-/// that uses TLS, because such an etcd does not answer the operator.
+/// Returns a message for the user if the pod's etcd exited because its port is in use. If another etcd on the node uses
+/// TLS, the operator cannot query it, and this port conflict is the only evidence of it.
 pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     exit.message

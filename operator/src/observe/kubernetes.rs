@@ -28,28 +28,28 @@ use crate::{
     },
 };
 
-/// Time within which the StatefulSet controller creates a pod, unless a pod of that name still exists.
+/// How long the StatefulSet controller gets to create a pod before the operator looks for the cause of the delay.
 const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// Observes the parts of a cluster's Kubernetes state that the caches do not show.
 pub(crate) struct KubernetesObserver<'a> {
     pub(crate) backend: &'a Backend,
     pub(crate) stores: &'a Stores,
-    /// Cache of EtcdClusters, used to find this cluster's drill cluster.
+    /// Cache of EtcdClusters, used to find the temporary cluster of this cluster's restore test (drill).
     pub(crate) clusters: &'a Store<EtcdCluster>,
     pub(crate) cluster: &'a EtcdCluster,
     pub(crate) desired: &'a Desired,
     /// Whether the operator has an image configured for backup and restore pods.
     pub(crate) has_image: bool,
-    /// How long the planner waits for a learner before it checks the learner's progress.
+    /// How long a learner may take to catch up. After that, the planner removes it unless it is making progress.
     pub(crate) learner_timeout: SignedDuration,
-    /// Whether the operator has just written the object `KIND NAME`, so that the caches may not show it yet.
+    /// Takes `KIND NAME` and returns whether the operator just wrote that object, which the caches may still lack.
     pub(crate) is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
 impl KubernetesObserver<'_> {
-    /// Adds the state that the caches do not show to `objects`. Returns `true` if pods are missing although the API
-    /// server would admit them.
+    /// Completes `objects` with state that needs API requests, such as name conflicts and rejected pods. Returns `true`
+    /// if member pods are missing for no known reason: a dry run shows that the API server would admit them.
     pub(crate) async fn observe_uncached(
         &self,
         objects: &mut ClusterObjects,
@@ -111,8 +111,8 @@ impl KubernetesObserver<'_> {
         }
     }
 
-    /// Whether the API server would admit a pod that has been missing for a while. Checks only one pod, because they
-    /// share a template.
+    /// Creates one of the long-missing pods as a dry run, and returns whether the API server admits it. A rejection is
+    /// recorded in `observed`. One pod is enough, because all pods share a template.
     async fn can_create_missing_pods(
         &self,
         live: &LiveObjects,
@@ -143,8 +143,8 @@ impl KubernetesObserver<'_> {
     }
 }
 
-/// Rebuilds `status.members` from the PVCs if they hold data but the status has no cluster ID. `approved` is the value
-/// of the quorum recovery annotation. That approval is invalidated, because it was given for an earlier outage.
+/// Rebuilds a lost `status.members` from the annotations on the PVCs. Also marks `approved`, the value of the user's
+/// `recover-quorum` annotation, as spent, because the user set that annotation for an earlier outage.
 fn recover_members_from_claims(
     identity: &ClusterIdentity,
     observed: &mut Observed,
@@ -213,7 +213,7 @@ fn missing_seed_pods(
     missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }
 
-/// Whether a member has been a learner for `timeout` or longer. The planner removes it unless it is making progress.
+/// Whether any member has been a learner for at least `timeout`. The planner removes such a learner if it is stuck.
 fn has_overdue_learner(observed: &Observed, timeout: SignedDuration, now: Timestamp) -> bool {
     let mut members = observed.status.members.iter();
     members.any(|member| {

@@ -1,8 +1,7 @@
-//! Lists the member pods from the API server, bypassing the caches. Used only before the operator reports a worse
-//! status.
+//! Lists the member pods from the API server, bypassing the caches, to confirm bad news before the status reports it.
 //!
-//! After an API server outage, watches reconnect up to 8 s later. A pod that was replaced meanwhile has a new IP
-//! address, and probing the cached address would report a healthy member as down.
+//! After an API server outage, the caches can be stale for 8 s. A pod that was replaced meanwhile has a new IP address,
+//! so probing the cached address would report a healthy member as down.
 
 use std::collections::BTreeMap;
 

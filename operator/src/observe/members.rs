@@ -117,8 +117,8 @@ async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option
     i64::try_from(revision).ok().filter(|it| *it > 0)
 }
 
-/// Returns the ordinals of the members that are receiving a Raft snapshot. Needed only before a late learner is
-/// removed.
+/// Returns the ordinals of the members that are receiving a Raft snapshot. The planner uses this to avoid removing a
+/// slow learner that is still making progress.
 pub async fn members_receiving_snapshot(observed: &Observed, dial: &dyn Dial) -> BTreeSet<u32> {
     let metrics = scrape_metrics(observed, dial, [SNAPSHOT_RECEIVE_METRIC]).await.into_iter();
     let receiving = metrics.filter(|(_, [inflight])| inflight.is_some_and(|it| it > 0));
@@ -141,8 +141,8 @@ async fn scrape_metrics<const N: usize>(
     asked.into_iter().flatten().collect()
 }
 
-/// Metric for the number of applied Raft entries. After a restart, a member applies every entry that it knows to be
-/// committed.
+/// The metric from which a member's applied Raft index is read. It is valid after a restart too, because the member
+/// then reapplies all committed entries.
 const APPLIED_INDEX_METRIC: &str = "etcd_server_proposals_applied_total";
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
 const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";
@@ -206,12 +206,12 @@ async fn fetch_status(
     answer
 }
 
-/// Reads the member list with a linearizable read. Tries the leader first, then the other voters that see a leader.
-/// With authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases do not even report
-/// the leader.
+/// Reads the member list with a linearizable read from the leader, or else from another voter that sees a leader.
+/// `needs_login` lists the ordinals of members that require a login; they are asked only to confirm a quorum. With
+/// authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases hide even the leader.
 async fn fetch_membership(
     observed: &Observed,
-    locked: &[u32],
+    needs_login: &[u32],
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Membership {
@@ -230,7 +230,7 @@ async fn fetch_membership(
             Err(error) => why = error.to_string(),
         }
     }
-    for pod in locked.iter().filter_map(|ordinal| observed.pods.get(ordinal)) {
+    for pod in needs_login.iter().filter_map(|ordinal| observed.pods.get(ordinal)) {
         if let Ok(client) = connections.connect_to_pod(dial, pod).await
             && client.confirm_quorum().await.is_ok()
         {

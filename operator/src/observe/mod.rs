@@ -92,7 +92,7 @@ pub struct Observed {
     pub seeds: BTreeMap<u32, SeedView>,
     /// PVCs by ordinal.
     pub claims: BTreeMap<u32, ClaimView>,
-    /// PVCs of an earlier cluster that this one is to adopt but has not adopted yet, by ordinal.
+    /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
     pub left: BTreeMap<u32, ClaimView>,
     pub stateful_set: Option<StatefulSetView>,
     /// The members' configuration files, by file name. `None` if the ConfigMap does not exist.
@@ -106,14 +106,14 @@ pub struct Observed {
     pub databases: BTreeMap<u32, DatabaseStatus>,
     /// Whether a compaction appears to be running, because a database's in-use size is shrinking.
     pub is_compacting: bool,
-    /// The applied index, read from metrics, of each member that runs but does not serve clients, by ordinal. A
-    /// restarted etcd opens its client port only after it has reached a quorum. Collected only while the membership is
+    /// The applied Raft index of each running member whose client port is still closed, by ordinal. A restarted etcd
+    /// opens that port only after it has reached a quorum. Read from etcd's metrics, and only while the member list is
     /// unknown.
     pub unserved: BTreeMap<u32, u64>,
-    /// The revision of each running member, read from metrics, by ordinal. Unlike the applied index, the revision is
-    /// not lost when etcd is killed. Collected only while the membership is unknown.
+    /// The MVCC revision of each running member, by ordinal. Read from etcd's metrics, and only while the member list
+    /// is unknown. Killing etcd can set back a member's applied index, but not its revision.
     pub revisions: BTreeMap<u32, u64>,
-    /// The last revision in the continuous backup. Collected only while the membership is unknown.
+    /// The last etcd revision that the continuous backup has stored. Read only while the member list is unknown.
     pub logged_revision: Option<i64>,
     /// The result of comparing the members' data after a CORRUPT alarm.
     pub corruption: CorruptionVerdict,
@@ -123,7 +123,7 @@ pub struct Observed {
     pub refused_pods: BTreeMap<u32, String>,
     /// A write that Kubernetes rejected, as the operation and the API server's message.
     pub refused_write: Option<(String, String)>,
-    /// Why this cluster must wait for other clusters before it restarts for a new operator release, if it must.
+    /// Set if restarts for a new operator release must wait for other clusters to finish theirs. Holds the message.
     pub release_waits: Option<String>,
     /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
@@ -131,10 +131,10 @@ pub struct Observed {
     pub others: ExternalMembers,
     /// Objects that have a name the cluster needs but belong to another owner.
     pub strangers: Vec<UnownedObject>,
-    /// The previous cluster with this name, if its PVCs still exist and the user has not approved adopting or ignoring
-    /// them. Checked only before bootstrap.
+    /// The last deleted EtcdCluster with this name that left PVCs behind. `None` once the user has chosen to adopt or
+    /// ignore those PVCs, and after this cluster has bootstrapped.
     pub earlier: Option<EarlierCluster>,
-    /// Other deleted clusters with this name, older than `earlier`, whose PVCs also still exist.
+    /// Deleted EtcdClusters with this name that left PVCs behind, except for the most recent one (see `earlier`).
     pub still_earlier: Vec<EarlierCluster>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
@@ -146,7 +146,7 @@ pub struct Observed {
     pub backups: Option<BackupsView>,
     /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
-    /// Name of the EtcdBackup under test, if this cluster is itself a drill cluster.
+    /// Set only in the temporary cluster of a restore test (drill): the name of the EtcdBackup that is being tested.
     pub proves: Option<String>,
     /// A leftover restore pod, if no restore is requested any more.
     pub unwanted_restore: Option<AgentPod>,
@@ -154,7 +154,7 @@ pub struct Observed {
     pub unwanted_follower: Option<ArchiverView>,
     /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
-    /// For a drill cluster, the result of comparing it with its backup in this reconcile.
+    /// This reconcile's comparison of the restored data with the backup. Set only in a restore test's own cluster.
     pub compared: Option<DrillStatus>,
     /// The status as last written.
     pub status: EtcdClusterStatus,
@@ -172,9 +172,9 @@ pub struct LiveObjects {
     pub policy: Option<Option<NetworkPolicy>>,
     /// PVCs by ordinal.
     pub claims: BTreeMap<u32, PersistentVolumeClaim>,
-    /// PVCs of an earlier cluster that this one is to adopt but has not adopted yet, by ordinal.
+    /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
     pub left: BTreeMap<u32, PersistentVolumeClaim>,
-    /// The volume name used by the existing StatefulSet or by the PVCs to adopt, if any.
+    /// Name of the volume claim template, taken from the existing StatefulSet or PVCs. `None` if neither exists.
     pub volumes: Option<String>,
 }
 
@@ -194,16 +194,16 @@ pub struct PodView {
     pub trouble: Option<String>,
     /// Whether the etcd container's readiness probe succeeds.
     pub ready: bool,
-    /// When the etcd container stopped being ready, if it has been ready since it last started. Readiness requires a
-    /// leader, so this can show when the member lost contact with the leader.
+    /// When the running etcd container changed from ready to unready. The readiness probe fails without a leader, so
+    /// this may be the time at which the member lost contact with the leader.
     pub withdrawn: Option<Timestamp>,
     pub started: Option<Timestamp>,
     /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
     /// not serve clients yet.
     pub joined: bool,
-    /// Whether the pod was modified to trigger a kubelet resync.
+    /// Whether the operator has annotated the pod to make the kubelet retry it immediately after its PVC was bound.
     pub resynced: bool,
-    /// Whether the pod was annotated so that the kubelet refreshes its configuration file.
+    /// Whether the operator has annotated the pod to make the kubelet update the mounted etcd configuration file.
     pub refreshed: bool,
     pub node: Option<String>,
     /// The etcd container's restart count.
@@ -221,8 +221,8 @@ pub struct PodView {
     pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that the member trusts.
     pub accepted: Option<String>,
-    /// Whether the member requires TLS although its pod was created without it, because it started with the
-    /// configuration for another pod template.
+    /// Whether the member accepts only TLS although its pod was created for plaintext. This happens when etcd starts
+    /// with a configuration file that was written for another pod template.
     pub misconfigured: bool,
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
@@ -273,31 +273,31 @@ pub struct ClaimView {
     pub class: Option<String>,
     /// Whether any node can mount the volume.
     pub home: VolumeReachability,
-    /// How this PVC's data is retained, if a quorum recovery excluded its member.
+    /// How the data on this PVC is kept. Set only if its member was dropped in a recovery from quorum loss.
     pub kept: Option<DataRetention>,
     /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// For an in-place restore, the directory with the data of the cluster being replaced, if that data is backed up.
+    /// The directory on this volume with the old data that an in-place restore replaces. Set only if that is backed up.
     pub backed_up: Option<String>,
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
     /// The cluster and member whose data the PVC holds, according to its annotation.
     pub data_of: Option<MemberAnnotation>,
-    /// The cluster size and pod template hash that the PVC was created for. Set only on PVCs created for bootstrap.
+    /// The cluster size and pod template hash at the time of bootstrap. `None` if the PVC was created later.
     pub first_seed: Option<String>,
-    /// The annotation that limits the number of initial members. Set if not all seed pods could start.
+    /// The `seed-limit` annotation: the reduced size to bootstrap with, because some initial members could not start.
     pub seed_limit: Option<String>,
 }
 
-/// How a member's data is retained after a quorum recovery that excluded the member.
+/// How the operator keeps the data of a member that was dropped when the cluster was rebuilt after losing quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataRetention {
     /// The PersistentVolume is retained when the PVC is deleted.
     Volume,
-    /// The operator may not patch PersistentVolumes, so the PVC is kept. The next member shares the volume, using its
-    /// own data directory.
+    /// The PVC is kept, because the operator lacks permission to patch PersistentVolumes. The replacement member uses
+    /// the same volume with a different data directory.
     Claim,
 }
 
@@ -307,7 +307,7 @@ pub enum VolumeReachability {
     /// Not checked, or the operator lacks permission to check.
     #[default]
     Unknown,
-    /// A suitable node exists, or the volume's zone may get one.
+    /// A node that can mount the volume exists, or may be added later in the volume's zone.
     There,
     /// The volume no longer exists, or is bound to nodes that no longer exist.
     Gone,
@@ -327,11 +327,11 @@ pub struct StatefulSetView {
     pub image: Option<String>,
     /// Whether the StatefulSet controller has observed the latest generation.
     pub up_to_date: bool,
-    /// Whether this cluster owns the StatefulSet. One with the same name may belong to another owner.
+    /// Whether this EtcdCluster owns the StatefulSet. If not, the StatefulSet merely has the same name.
     pub owned: bool,
     /// Version of the operator's pod template format: see [`crate::resources::rendering::RENDERING_VERSION`].
     pub rendering: u32,
-    /// Whether the pod template has the restart annotation. Pods that inherit it have not requested a restart.
+    /// Whether the restart annotation is in the pod template. If so, every pod inherits it and it triggers no restart.
     pub asks_for_restarts: bool,
 }
 
@@ -358,7 +358,7 @@ impl Membership {
         }
     }
 
-    /// Whether a quorum has just confirmed a read.
+    /// Whether the cluster had a quorum during this observation, as shown by a successful linearizable read.
     #[must_use]
     pub fn is_quorum_confirmed(&self) -> bool {
         matches!(self, Self::Known { .. } | Self::Withheld)
@@ -374,20 +374,20 @@ impl Observed {
         self.stateful_set.as_ref().map_or(0, |set| set.replicas)
     }
 
-    /// Returns the status of the member with this ordinal, if it responded. A responding member is running, even if the
-    /// kubelet's pod status lags.
+    /// Returns the etcd status response of the member with this ordinal, if any. A response proves that the member is
+    /// running, even if the pod's status does not show that yet.
     #[must_use]
     pub fn report_by_ordinal(&self, ordinal: u32) -> Option<&MemberReport> {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
-    /// The etcd image that a new pod gets. It differs from the spec's while an upgrade waits for its window or its
-    /// backup.
+    /// Returns the etcd image that a new pod gets. This is not the image in the spec while an upgrade is waiting for
+    /// the maintenance window or for the pre-upgrade backup.
     pub(crate) fn template_image<'a>(&'a self, desired: &'a Desired) -> &'a String {
         self.stateful_set.as_ref().and_then(|set| set.image.as_ref()).unwrap_or(&desired.image)
     }
 
-    /// Returns the revision from this member's metrics, which are read only while there is no quorum.
+    /// Returns the MVCC revision from the metrics of the member at `ordinal`. Always `None` while there is a quorum.
     pub(crate) fn revision_from_metrics(&self, ordinal: u32) -> Option<i64> {
         i64::try_from(*self.revisions.get(&ordinal)?).ok()
     }
@@ -403,8 +403,8 @@ impl Observed {
         self.reports.values().flatten().chain(self.others.reports())
     }
 
-    /// Returns the managed voters that responded, with their pods. The leader comes first, because it need not forward
-    /// requests.
+    /// Returns the pods and status responses of the responding voters that this operator runs. The leader comes first,
+    /// because it can serve requests without forwarding them.
     #[must_use]
     pub fn responding_voters(&self) -> Vec<(&PodView, &MemberReport)> {
         let leader = self.leader();
@@ -448,8 +448,8 @@ impl Observed {
         self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether any external member is a voter. While no external member responds, those listed in the `remove-members`
-    /// annotation do not count, because their removal would need a quorum.
+    /// Whether the status lists a voter that this operator does not run. If no such external member responds, voters in
+    /// the `remove-members` annotation are ignored: the user has given them up, but removing them needs a quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let any_answers = self.others.reports().next().is_some();

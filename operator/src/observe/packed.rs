@@ -1,8 +1,8 @@
 //! Stores cached Kubernetes objects as compressed JSON to save memory.
 //!
-//! A deserialized StatefulSet takes four times as much memory as its JSON, and most of that JSON repeats in every other
-//! StatefulSet. With a thousand clusters the operator holds ten thousand such objects and reads each once every eight
-//! seconds. Objects of a changing cluster are read ten times a second, so the most recently read ones stay unpacked.
+//! A thousand clusters have ten thousand cached objects. A StatefulSet struct is four times the size of its JSON, and
+//! the JSON compresses well because all StatefulSets are alike. An idle cluster's objects are decompressed every eight
+//! seconds. A changing cluster's are read ten times a second, so recently read objects are also kept decompressed.
 
 use std::{
     any::Any,
@@ -27,7 +27,7 @@ pub struct Packed<K> {
     name: Box<str>,
     namespace: Option<Box<str>>,
     packed: Box<[u8]>,
-    /// Sequence number, unique within the object's `Packer`.
+    /// Identifies this object in the cache of decompressed objects. Unique among the objects of one `Packer`.
     number: u64,
     common: Arc<SharedPackerState>,
     kind: PhantomData<fn() -> K>,
@@ -73,7 +73,7 @@ impl Packer {
 }
 
 impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
-    /// Packs a single object with its own dictionary.
+    /// Compresses one object on its own, without a compression dictionary shared with other objects.
     #[must_use]
     pub fn new(object: &K) -> Self {
         Packer::default().pack(object)

@@ -1,7 +1,7 @@
 //! Finds PVCs retained from a deleted EtcdCluster with the same name.
 //!
-//! Invariants: a PVC is assumed to hold data as soon as it names a volume or a data source, even while unbound.
-//! Namespace restore tools create PVCs from snapshots, and those bind only when their first pod is scheduled.
+//! Invariants: even an unbound PVC is assumed to hold data if it names a volume or a data source. Tools that restore a
+//! namespace create such PVCs from snapshots, and the PVCs stay unbound until a pod uses them.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -19,8 +19,8 @@ use crate::{
     },
 };
 
-/// Returns the PVCs of every cluster that had this name, each with its `data-UID` name prefix. Unpacks only PVCs whose
-/// name matches.
+/// Returns the PVCs of all current and deleted clusters with the name in `identity`. Each PVC is paired with the prefix
+/// of its name, `data-UID`. Other PVCs in the cache are not decompressed.
 pub(super) fn claims_by_cluster_name<'a>(
     claims: &'a Store<Packed<PersistentVolumeClaim>>,
     identity: &'a ClusterIdentity,
@@ -35,8 +35,8 @@ pub(super) fn claims_by_cluster_name<'a>(
     })
 }
 
-/// Returns the name prefix of the PVCs that are labelled with the cluster UID `uid`. If that cluster adopted its PVCs,
-/// the prefix contains the UID of the cluster that created them.
+/// Returns the name prefix (`data-UID`) of the PVCs that belong to the cluster with the UID `uid`. The UID in the
+/// prefix differs from `uid` if the PVCs were adopted from a deleted cluster.
 pub(super) fn claim_prefix_for_uid(
     claims: &Store<Packed<PersistentVolumeClaim>>,
     identity: &ClusterIdentity,
@@ -63,8 +63,8 @@ pub(super) fn owned_since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
     taken.or_else(|| claim.creation_timestamp().map(|created| created.0))
 }
 
-/// Whether the PVC was retained from another cluster: it may hold data, has no owner and is not being deleted. A PVC
-/// whose restore never finished does not count.
+/// Whether another cluster left this PVC behind with data on it. The PVC must have no owner, must not be terminating,
+/// and must not be the target of an unfinished restore.
 pub(super) fn is_retained(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> bool {
     let noted = claim.annotations();
     let never_began =

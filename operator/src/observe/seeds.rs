@@ -25,7 +25,7 @@ use crate::{
 
 const WAL_SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 
-/// The maximum number of characters of a container's last log line that a condition quotes.
+/// Maximum length, in characters, of a container's last log line when it is quoted in a status condition.
 const MAX_QUOTED_LOG_CHARS: usize = 300;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct SeedView {
     pub member: Option<u64>,
     /// Whether the data directory exists, according to the readiness probe or to etcd's metrics.
     pub has_data: bool,
-    /// The cluster ID and the PVC that the pod was created for.
+    /// The etcd cluster ID and the PVC UID that this bootstrap pod was created for, from its annotation.
     pub inputs: Option<String>,
     /// Why the seed pod failed. Seed pods are never restarted.
     pub failure: Option<String>,
@@ -47,10 +47,10 @@ pub struct SeedView {
 
 pub(super) fn seed_views<P: Borrow<Pod>>(
     identity: &ClusterIdentity,
-    named: impl Fn(&str) -> Option<P>,
+    get_pod: impl Fn(&str) -> Option<P>,
 ) -> BTreeMap<u32, SeedView> {
     let found = (0..MAX_CLUSTER_SIZE).filter_map(|ordinal| {
-        let pod = named(&seed_pod_name(identity, ordinal))?;
+        let pod = get_pod(&seed_pod_name(identity, ordinal))?;
         views::is_owned_by_cluster(pod.borrow(), identity)
             .then(|| (ordinal, seed_view(pod.borrow())))
     });
@@ -82,8 +82,8 @@ fn seed_view(pod: &Pod) -> SeedView {
     }
 }
 
-/// Updates `has_data` from the metrics of running seed pods. Metrics show the data directory up to a second before the
-/// readiness probe does, and prove that it is on disk. Readiness is the fallback for unreachable pods.
+/// Sets `has_data` of each running seed (bootstrap) pod from its etcd metrics. The metrics prove that the data is on
+/// disk, up to a second before the readiness probe passes. For an unreachable pod, `has_data` still follows readiness.
 pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
     let running = seeds.values_mut().filter(|seed| seed.pod.is_active());
     join_all(running.map(async |seed| {
@@ -96,8 +96,8 @@ pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &
     .await;
 }
 
-/// Whether `metrics` come from the etcd with the ID `member` and show that it has saved the initial membership. The ID
-/// is checked because, with `hostNetwork`, another etcd on the node may answer.
+/// Whether the scraped `metrics` show that etcd has saved its initial member list. They must also show the ID `member`,
+/// because with `hostNetwork` another etcd on the node may have answered.
 fn has_bootstrapped(metrics: &str, member: u64) -> bool {
     // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before
     // that.

@@ -1,8 +1,8 @@
 //! Handles a split brain recorded by an earlier operator release: member 0 lost its data and bootstrapped an empty
 //! cluster.
 //!
-//! This release prevents that (`plan/bootstrap/seed.rs`), but may inherit a status that has `beganAgain`. The member
-//! keeps its old member and cluster IDs, so its member list would be mistaken for the real one.
+//! This release prevents split brain (`plan/bootstrap/seed.rs`), but may find `beganAgain` in an older status. Member 0
+//! then still reports its old IDs, so its member list must be ignored or it would be mistaken for the real list.
 
 use super::{Observed, parse_member_id};
 use crate::{cluster::identity::ClusterIdentity, etcd::Member};
@@ -10,7 +10,7 @@ use crate::{cluster::identity::ClusterIdentity, etcd::Member};
 const SPLIT_BRAIN_MESSAGE: &str = "it has bootstrapped an empty cluster, and writes to that cluster will be lost: delete its PVC and then its pod, so that the operator replaces it";
 
 impl Observed {
-    /// Discards the status report of the member that the status marks with `beganAgain`.
+    /// Ignores the status report of a member that has bootstrapped its own empty cluster (`beganAgain` in the status).
     pub fn discard_split_brain_report(&mut self) {
         let marked = self.status.members.iter().find(|it| it.began_again);
         self.second_cluster = marked.and_then(|it| parse_member_id(&it.id));
@@ -20,14 +20,14 @@ impl Observed {
         }
     }
 
-    /// Whether the status marks a member with `beganAgain`.
+    /// Whether the status records a split brain (`beganAgain`): a member lost its data and started an empty cluster.
     #[deprecated = "members can no longer bootstrap a cluster; read `MemberStatus::began_again`"]
     #[must_use]
     pub fn doubts_first_member(&self, _identity: &ClusterIdentity) -> bool {
         self.status.members.iter().any(|it| it.began_again)
     }
 
-    /// Calls [`Self::discard_split_brain_report`] if the first member lists only itself.
+    /// Discards the status report of a split-brain member if `list`, the member list from member 0, has one entry.
     #[deprecated = "members can no longer bootstrap a cluster; use `discard_split_brain_report`"]
     pub fn hear_first_member(&mut self, _identity: &ClusterIdentity, list: &[Member]) {
         if list.len() == 1 {
@@ -35,7 +35,7 @@ impl Observed {
         }
     }
 
-    /// Calls [`Self::discard_split_brain_report`] if the first member's list lacks a voter.
+    /// Discards the status report of a split-brain member if `list`, the member list from member 0, lacks a voter.
     #[deprecated = "members can no longer bootstrap a cluster; use `discard_split_brain_report`"]
     pub fn compare_first_member(&mut self, list: &[Member]) {
         let mut voters = self.membership.members().into_iter().flatten().filter(|it| !it.learner);

@@ -10,8 +10,8 @@ use crate::{
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Minimum status timeout for a member that was last seen unhealthy. Its actual timeout is ten times the latency of the
-/// slowest healthy member, so that a starting learner does not delay every reconcile by the full timeout.
+/// Lower bound of the shortened status timeout for members that were last seen unhealthy. The shortened timeout is ten
+/// times the latency of the slowest healthy member. It keeps a starting learner from delaying every reconcile.
 pub(super) const MIN_UNHEALTHY_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -156,8 +156,8 @@ pub async fn find_unowned_objects(
     Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
 }
 
-/// Finds unowned pods that have the name of a missing member pod, which stops the StatefulSet from creating it.
-/// Namespace restore tools leave such pods.
+/// Finds pods of other owners that occupy the names of the `missing` member pods, so that the StatefulSet cannot create
+/// those. Tools that restore a namespace leave such pods behind.
 ///
 /// # Errors
 /// Fails if an API request fails.
@@ -243,8 +243,8 @@ fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> b
         && owner.name == identity.name
 }
 
-/// Returns the deleted clusters with this name whose PVCs were retained, newest first. PVCs are grouped by name prefix,
-/// so a partly adopted set stays together.
+/// Returns the deleted EtcdClusters with this name that left PVCs behind, newest first. PVCs with the same name prefix
+/// count as one cluster's, even if a later cluster has adopted some of them.
 #[must_use]
 pub(super) fn earlier_clusters(
     claims: &Store<Packed<PersistentVolumeClaim>>,

@@ -41,11 +41,11 @@ use crate::{
 /// Returns the member pods by ordinal, ignoring pods left by a deleted cluster with the same name.
 pub(super) fn pod_views<P: Borrow<Pod>>(
     identity: &ClusterIdentity,
-    named: impl Fn(&str) -> Option<P>,
+    get_pod: impl Fn(&str) -> Option<P>,
 ) -> BTreeMap<u32, PodView> {
     let is_ours = |it: &Pod| it.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
     let found = (0..=MAX_CLUSTER_SIZE).filter_map(|ordinal| {
-        let it = named(&identity.member(ordinal)).filter(|it| is_ours(it.borrow()))?;
+        let it = get_pod(&identity.member(ordinal)).filter(|it| is_ours(it.borrow()))?;
         Some((ordinal, pod_view(it.borrow())))
     });
     found.collect()
@@ -116,8 +116,8 @@ pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
     })
 }
 
-/// Returns when the running etcd container lost readiness. Both timestamps come from the kubelet, so clock skew does
-/// not matter. Returns `None` if the node controller or a sidecar made the pod unready.
+/// Returns when the running etcd container became unready, or `None` if only the node controller or a sidecar made the
+/// pod unready. Clock skew does not matter, because the compared timestamps both come from the kubelet.
 fn readiness_lost_at(
     status: Option<&PodStatus>,
     container: Option<&ContainerStatus>,
@@ -178,8 +178,8 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
     }
 }
 
-/// Builds the view of a PVC left by another cluster. `owned` is true if the PVC has any owner at all, because
-/// Kubernetes deletes the PVC with that owner.
+/// Builds the view of a PVC that another cluster left behind. Here `owned` means that the PVC has an owner reference of
+/// any kind, so Kubernetes will delete the PVC together with that owner.
 pub(super) fn leftover_claim_view(
     left: &PersistentVolumeClaim,
     identity: &ClusterIdentity,

@@ -1,7 +1,7 @@
 //! Checks whether any existing node matches a PersistentVolume's node affinity.
 //!
-//! Invariants: a volume is reported as gone only if it was deleted, or is pinned to nodes that no longer exist. A zonal
-//! volume waits for the next node in its zone. If the operator cannot read volumes or nodes, the result is unknown.
+//! Invariants: a volume is `Gone` only if it was deleted or is tied to nodes that no longer exist. A volume tied to a
+//! zone is not, as the zone may get a new node. The result is `Unknown` if volumes or nodes cannot be read.
 
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
@@ -17,8 +17,8 @@ impl ClaimView {
     }
 }
 
-/// For each pod that is unschedulable because of its volume, records in `ClaimView::home` whether any node can still
-/// mount the volume. Makes no API calls in a healthy cluster.
+/// Finds the pods that cannot be scheduled because of their volume, and records in each PVC's view whether any node can
+/// still mount the volume. Makes no API calls in a healthy cluster.
 pub async fn observe_volume_topology(kube: &Client, observed: &mut Observed) {
     for (ordinal, pod) in &observed.pods {
         if is_blocked_by_volume(pod)

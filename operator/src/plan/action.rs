@@ -53,7 +53,7 @@ pub enum Action {
         uid: String,
         why: RestartReason,
     },
-    /// Update the image of a non-running pod in place. Recreating the pod would delete its terminating PVC.
+    /// Patch the image of a pod that is not running. The pod is not recreated, as only it keeps its deleted PVC alive.
     UpdateImage {
         ordinal: u32,
         uid: String,
@@ -69,7 +69,7 @@ pub enum Action {
         uid: String,
         size: String,
     },
-    /// Make a PersistentVolume outlive its PVC, because a recovery or restore drops the member whose data it holds.
+    /// Retain a member's PersistentVolume before a recovery or restore drops the member and deletes its PVC.
     KeepVolume {
         ordinal: u32,
         uid: String,
@@ -107,9 +107,9 @@ pub enum RestartReason {
     Outdated,
     /// The user requested a restart with an annotation.
     Requested,
-    /// The user has fenced the member: it stops, and its volume stays untouched.
+    /// The user has listed the member in the `fenced` annotation, to stop it and leave its volume untouched.
     Fenced,
-    /// The member is no longer fenced and has to start again.
+    /// The user has taken the member off the `fenced` annotation, which kept it stopped, so it must start again.
     Released,
     /// The pod was created for an earlier member with the same ordinal.
     EarlierMember,
@@ -121,9 +121,9 @@ pub enum RestartReason {
     RecoveryOver,
     /// The container was killed and is in the kubelet's restart back-off.
     HeldBack,
-    /// The member's peer connections are stuck after a network partition.
+    /// The member stays leaderless after a network partition, because its connections to its peers are stuck.
     Stranded,
-    /// The member and another one are waiting for each other to start.
+    /// Several new members are stuck at startup, each waiting for another. Restarting one ends the deadlock.
     Standoff,
     /// The member trusts only CAs whose private keys are lost.
     Locked,
@@ -139,7 +139,7 @@ pub enum RemovalReason {
     ScaleDown,
     /// The learner did not start or catch up in time. It is added again afterwards.
     LearnerLate,
-    /// The learner started with the ID of the member that had its ordinal before. It is added again afterwards.
+    /// The learner started with the ID of the previous member at its ordinal. The operator adds the learner again.
     LearnerMisled,
     /// The member's data is lost. It is added again afterwards.
     DataLost(DataLoss),
@@ -168,7 +168,7 @@ impl Action {
         }
     }
 
-    /// Returns the ordinal of the member that the action affects, unless that is an external member or there is none.
+    /// Returns the ordinal of the affected member. `None` for cluster-wide actions and actions on external members.
     #[must_use]
     pub fn ordinal(&self) -> Option<u32> {
         match self {
@@ -195,7 +195,7 @@ impl Action {
 }
 
 impl RestartReason {
-    /// Whether the restart can wait until the other members are healthy. A restart that repairs a member cannot.
+    /// Whether the restart can be postponed until the other members are healthy. False for restarts that are repairs.
     #[must_use]
     pub fn can_wait(self) -> bool {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced)

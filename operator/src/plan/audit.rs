@@ -138,8 +138,8 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
     }
 }
 
-/// Whether `action` restarts a member that trusts only CAs whose keys are lost, and every other pod is ready or already
-/// trusts the current CAs.
+/// Whether `action` is a safe restart of a member that trusts only CAs whose private keys are lost. The restart is safe
+/// if every other pod is ready or already trusts the current CAs.
 fn is_lost_ca_restart(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -176,8 +176,8 @@ fn is_restore_ready(observed: &Observed) -> bool {
     })
 }
 
-/// Checks that a member's peer URL changes only if its running pod already listens on the new URL. A pod that is not
-/// running is exempt, because it listens on both URLs once it is recreated.
+/// Checks that the plan gives a member only a peer URL on which its pod already listens. A pod that is not running is
+/// exempt: once recreated, it listens on both the TLS and the plaintext URL.
 fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else { return None };
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running)?;
@@ -215,7 +215,7 @@ fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     (2 * left <= voters).then_some(AuditFinding::Promotion { id, left, voters })
 }
 
-/// Checks that external members are neither removed nor deprived of their majority without approval.
+/// Checks that the plan removes an external member, or ends the external members' majority, only with user approval.
 fn check_external_members(
     desired: &Desired,
     observed: &Observed,
@@ -295,7 +295,7 @@ fn has_recorded_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
     claim.is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known))
 }
 
-/// Checks that replacing a serving member leaves at least the desired number of copies of the data.
+/// Checks that a working member is removed for replacement only if `spec.size` other voters hold the data.
 fn check_data_copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::RemoveMember {
         id, why: RemovalReason::DataLost(DataLoss::VolumeGoing), ..
@@ -312,8 +312,8 @@ fn check_data_copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Opt
     (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
 }
 
-/// Checks that the plan deletes no pod whose terminating PVC holds a member's data: the PVC would go with the pod. A
-/// pod that never ran is exempt, because it cannot be scheduled with a terminating PVC.
+/// Checks that the plan does not delete a pod that keeps a terminating PVC with a member's data alive. A pod that never
+/// ran may be deleted, because it can never be scheduled with a terminating PVC.
 fn check_pod_deletions(
     desired: &Desired,
     observed: &Observed,
@@ -352,8 +352,8 @@ fn check_pod_deletion(
     has_data.then_some(AuditFinding::DataGoesWithPod(ordinal))
 }
 
-/// Checks that the membership does not change while a member runs with `force-new-cluster`. A member whose PVC was
-/// deleted is exempt: it cannot be restarted, and has to be replaced.
+/// Checks that the membership does not change while a member runs with `force-new-cluster`. The check is skipped if
+/// that member's PVC was deleted: the member cannot restart without the flag, so it has to be replaced.
 fn check_action_during_recovery(
     desired: &Desired,
     observed: &Observed,
@@ -394,7 +394,7 @@ fn check_restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<
     is_healthy.then_some(AuditFinding::RestartBesideSick { ordinal: *ordinal, silent })
 }
 
-/// Checks that a rollout restarts neither a healthy leader nor, while a learner is joining, any healthy voter.
+/// Reports a rolling restart of a healthy voter if that voter is the leader, or if a learner is still joining.
 fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::RestartPod {
         ordinal,

@@ -1,6 +1,6 @@
 //! Observes the log archiver, the pod that streams every etcd write to the backup store.
 //!
-//! Invariants: the archiver counts as storing writes exactly while its agent container is ready and its pod is not
+//! Invariants: the archiver is considered to be working if, and only if, its container is ready and its pod is not
 //! being deleted.
 
 use jiff::{SignedDuration, Timestamp};
@@ -13,25 +13,25 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::POD_HASH_ANNOTATION},
 };
 
-/// The minimum time for which the log archiver stays ready once it has become ready.
+/// A log archiver that becomes ready stays ready at least this long. Used to tell whether an archiver was ever ready.
 const MIN_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ArchiverView {
     pub uid: String,
-    /// The pod's `deletionTimestamp`. On an unreachable node the pod stays past that time and still reports ready.
+    /// The pod's `deletionTimestamp`. On an unreachable node, the pod outlives this time and still shows as ready.
     pub gone_by: Option<Timestamp>,
-    /// Hash of the inputs that the pod was rendered from.
+    /// Hash of the configuration that the running pod was created with, used to detect an outdated pod.
     pub made_from: Option<String>,
-    /// When the archiver stopped storing writes. `None` while it stores them.
+    /// When the log archiver stopped copying etcd's writes to the backup store. `None` while the archiver works.
     pub silent_since: Option<Timestamp>,
     /// Why the archiver is not storing writes: its termination message, or the scheduler's message.
     pub why: Option<String>,
     /// Whether the pod is in a terminal phase, for example after an eviction.
     pub is_over: bool,
-    /// The pod's creation time. Set only if the archiver asked for a new pod by exiting with `EXIT_NEEDS_NEW_POD`.
+    /// Set if the log archiver exited with `EXIT_NEEDS_NEW_POD` to get a new pod. Holds the old pod's creation time.
     pub outdated_since: Option<Timestamp>,
-    /// When the agent container exited to ask for a new full backup.
+    /// When the log archiver exited with the code that asks the operator to take a new full backup.
     pub wants_backup: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
@@ -79,14 +79,14 @@ impl ArchiverView {
 pub struct ContinuousBackupView {
     /// The log archiver pod, if it exists.
     pub follower: Option<ArchiverView>,
-    /// Hash of the inputs that the archiver pod should be rendered from. `None` while the pod cannot be rendered.
+    /// Hash of the desired configuration of the log archiver pod. `None` while that configuration is not known.
     pub made_from: Option<String>,
-    /// The current `status.backup.continuous`.
+    /// The value of `status.backup.continuous` as last written to the EtcdCluster.
     pub known: ContinuousStatus,
-    /// When writes stopped being stored, tracked across replacements of the archiver pod.
+    /// When the continuous backup stopped storing etcd's writes. Replacing the archiver pod does not reset this time.
     pub stalled_since: Option<Timestamp>,
-    /// Whether the status reports `FallingBehind` already. Unlike `stalled_since`, this survives a restart of the
-    /// operator.
+    /// Whether the `BackedUp` condition already says that the continuous backup is `FallingBehind`. The condition
+    /// survives a restart of the operator, whereas `stalled_since` is only kept in memory.
     pub was_behind: bool,
 }
 

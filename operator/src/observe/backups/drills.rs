@@ -19,8 +19,8 @@ pub struct DrillCluster {
     pub backup: String,
     pub created: Timestamp,
     pub terminating: bool,
-    /// Result of comparing the restored data with the backup, once available. `Ok` means passed, with an optional note
-    /// on what is missing; `Err` holds the failure message.
+    /// The result of comparing the restored data with the backup, or `None` until the comparison is done. `Ok` may hold
+    /// a note on data that is missing although the test passed. `Err` holds the failure message.
     pub compared: Option<Result<Option<String>, String>>,
     /// Message of the cluster's `Degraded` condition, if that is `True`.
     pub trouble: Option<String>,

@@ -1,19 +1,19 @@
-//! Decides whether a backup is recent enough to stop the members for an in-place restore.
+//! Decides whether the backup taken before an in-place restore is recent enough for the members to be stopped.
 //!
-//! Invariants: a backup's age counts from its creation, because it may lack the writes made during the upload. A backup
-//! stays fresh while the cluster accepts no writes.
+//! Invariants: a backup's age counts from the creation of its EtcdBackup, because the snapshot may lack writes made
+//! during the upload. A backup does not age while the cluster accepts no writes.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::{api::EtcdBackup, cluster::quorum::quorum, observe::Observed};
 
-/// The maximum age of a pre-restore backup when the members stop. Writes within this period may be lost.
+/// Maximum age of the pre-restore backup when the members are stopped. Writes made since that backup may be lost.
 const MAX_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-/// How long to wait for pods to terminate before a new backup is required.
+/// How long a pre-restore backup stays recent enough while the member pods are still terminating.
 const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,14 +30,14 @@ impl BackupTimes {
     }
 }
 
-/// Whether the last backup in `made` contains all of the cluster's writes, except possibly those of the last minute.
-/// `made` is sorted by creation time.
+/// Whether the newest backup in `backups` is recent enough for an in-place restore: it may lack only the writes of the
+/// last minute. `backups` is sorted from oldest to newest.
 pub(in crate::observe) fn is_backup_fresh(
-    made: &[BackupTimes],
+    backups: &[BackupTimes],
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    let Some(last) = made.last() else { return false };
+    let Some(last) = backups.last() else { return false };
     let since = |time: Timestamp| now.duration_since(time);
     // There have been no writes since quorum was lost.
     let silent = quorum_lost_since(observed);
@@ -47,7 +47,7 @@ pub(in crate::observe) fn is_backup_fresh(
         // slow too: a third would be no faster.
         let follows =
             |before: &BackupTimes| last.created.duration_since(before.ended) < MAX_BACKUP_AGE;
-        let is_second = made.iter().rev().nth(1).is_some_and(follows);
+        let is_second = backups.iter().rev().nth(1).is_some_and(follows);
         return since(last.created) < MAX_BACKUP_AGE
             || is_second && since(last.ended) < MAX_BACKUP_AGE
             || silent.is_some_and(was_last);

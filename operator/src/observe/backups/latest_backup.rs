@@ -43,7 +43,7 @@ struct LatestBackupsState {
     listed: BTreeSet<ObjectKey>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
-    /// For each cluster, the time of the log archiver's request for a full backup: the reported and the clamped value.
+    /// Per cluster, when the log archiver asked for a full backup: the node's timestamp, and that corrected for skew.
     requests: BTreeMap<ObjectKey, (Timestamp, Timestamp)>,
 }
 
@@ -89,11 +89,11 @@ impl LatestBackups {
         })
     }
 
-    /// Returns when the log archiver requested a full backup: the earlier of `reported` and when the request was first
-    /// seen.
+    /// Returns when the log archiver requested a full backup: `reported`, capped at the time when the operator first
+    /// saw the request.
     ///
-    /// The reported time comes from the node's clock. If that clock is ahead, the backup would seem older than the
-    /// request. After the backup is pruned, the operator would then create it again under the same name.
+    /// `reported` comes from the node's clock. If that clock is ahead, the backup looks older than the request that it
+    /// answers, and the operator would take the backup again once it has been pruned.
     pub(super) fn clamp_request_time(
         &self,
         identity: &ClusterIdentity,
@@ -111,8 +111,8 @@ impl LatestBackups {
         Some(corrected)
     }
 
-    /// Records the state of the log archiver pod. Returns when writes stopped being stored, tracked across pod
-    /// replacements.
+    /// Returns since when the continuous backup has stored no writes, or `None` if it works or is disabled. Remembers
+    /// that time, so that replacing the log archiver `pod` does not reset it.
     pub(in crate::observe) fn track_archiver_stall(
         &self,
         identity: &ClusterIdentity,
@@ -175,7 +175,7 @@ pub struct LatestBackup {
     pub cluster: Option<String>,
     /// Name of the latest complete backup.
     pub name: Option<String>,
-    /// The backup contains all writes up to this time.
+    /// The latest complete backup contains every write that was made up to this time.
     pub time: Option<Timestamp>,
     /// The etcd revision of the backup.
     pub revision: Option<i64>,
@@ -192,9 +192,9 @@ pub struct LatestBackup {
     pub deleted: BTreeSet<String>,
     /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,
-    /// Creation times of the backups that the log archiver has requested since `last_other`.
+    /// Creation times of the consecutive backups that the log archiver has requested since any other backup completed.
     pub for_log: BTreeSet<Timestamp>,
-    /// Creation time of the latest complete backup that the log archiver did not request.
+    /// Creation time of the latest complete backup, not counting backups that the log archiver requested.
     pub last_other: Option<Timestamp>,
 }
 

@@ -23,7 +23,7 @@ use crate::{
 pub struct BackupsView {
     /// The cluster's `spec.backup`.
     pub options: BackupOptions,
-    /// The cluster's creation time. No backup can be older.
+    /// When the EtcdCluster was created. No backup of the cluster can be older than this.
     pub since: Option<Timestamp>,
     /// The most recent scheduled time for which a backup was started.
     pub scheduled: Option<Timestamp>,
@@ -104,8 +104,8 @@ fn pending_upgrade_backup(
     missing_upgrade_backup(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
-/// Returns the name of the backup that must complete before the cluster moves to version `to`, or `None` once it has
-/// completed. A backup from an earlier move to that version is not reused, because it lacks later writes.
+/// Returns the name of the pre-upgrade backup that the change to etcd version `to` is waiting for, or `None` if that
+/// backup is complete. A backup from an earlier change to `to` is not reused, because it lacks later writes.
 fn missing_upgrade_backup(
     identity: &ClusterIdentity,
     to: EtcdVersion,

@@ -1,8 +1,8 @@
-//! Resolves the source of a restore, for a new cluster (`spec.bootstrap.restore`) or in place (the `restore`
-//! annotation).
+//! Finds the backup to restore, either into a new cluster (`spec.bootstrap.restore`) or in place (the `restore`
+//! annotation). This module only reads.
 //!
-//! Invariants: an in-place request names the etcd cluster ID, which the restore changes. The request therefore applies
-//! only once, and only to that cluster. Nothing here writes.
+//! Invariants: the annotation takes effect only once and only on the intended cluster, because it contains the etcd
+//! cluster ID and a restore changes that ID.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client, ResourceExt, api::ListParams};
@@ -34,24 +34,24 @@ use crate::{
 /// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
 pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
-/// The first release whose `etcdutl` can bump the revision on restore. Without that, watchers would see revisions
-/// decrease.
+/// The oldest etcd version for which the operator restores backups. An older `etcdutl` cannot raise the revision during
+/// a restore, so watchers would see revisions go backwards.
 const MIN_RESTORE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 };
 
-/// A failed pre-restore backup is retried this long after its creation.
+/// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// A pre-restore backup created more than this long before the restore request belongs to an earlier request.
+/// A pre-restore backup counts for a restore request only if it was created at most this long before the request.
 const REQUEST_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
 const SKIP_BACKUP_SUFFIX: &str = "anyway";
 
-/// Prefix of the timestamp in the `restore` annotation. The request is valid only for the outage that began then.
+/// Prefix of the optional timestamp in the `restore` annotation. It limits the restore to the outage that began then.
 pub(crate) const OUTAGE_PREFIX: &str = "outage-";
 
-/// Returns the `before-restore` annotation value for this restore. It includes the replaced cluster's ID, because the
-/// restored cluster has different data and needs its own backup.
+/// Returns the value of the `before-restore` annotation, which ties a pre-restore backup to one restore. The value
+/// includes the current etcd cluster ID, so that a second restore takes a new pre-restore backup.
 pub(crate) fn before_restore_annotation(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
@@ -82,8 +82,8 @@ pub(crate) fn first_member_data_dir(
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
-/// Returns the directory on member 0's volume that still holds the data from before an earlier in-place restore.
-/// Returns `None` if that restore did not finish, because the directory then holds the current data.
+/// Returns the directory on member 0's volume with the old data that a previous in-place restore replaced. Returns
+/// `None` if that restore never finished, because the cluster then still uses the directory.
 fn replaced_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) =
@@ -100,20 +100,20 @@ pub struct RestoreView {
     pub source: Result<RestoreSource, String>,
     /// The pod that writes the backup to the volume of member 0.
     pub pod: Option<AgentPod>,
-    /// The state of the backup of the current data, which precedes an in-place restore.
+    /// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
     pub first: PreRestoreBackup,
 }
 
 /// A request for an in-place restore: the `restore` annotation, and the reasons why the restore has not started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoreRequest {
-    /// The annotation's value.
+    /// The raw value of the `restore` annotation.
     pub value: String,
-    /// Start of the outage that the request is limited to, if any.
+    /// If set, the restore may run only during the outage that began at this time.
     pub outage: Option<Timestamp>,
     /// Whether the restore source could not be resolved only because the API server did not answer.
     pub is_source_unknown: bool,
-    /// Why the backup of the current data is not complete.
+    /// Why the backup of the current data, which must precede the restore, is not complete yet.
     pub backup_reason: Option<BackupWaitReason>,
 }
 
@@ -153,15 +153,15 @@ impl From<String> for RestoreSourceError {
     }
 }
 
-/// The state of the backup of the current data that precedes an in-place restore.
+/// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum PreRestoreBackup {
     /// The backup is complete, not needed, or skipped at the user's request.
     #[default]
     Done,
-    /// An EtcdBackup with this name has to be created.
+    /// The operator must create the pre-restore backup, as an EtcdBackup with this name.
     Make(String),
-    /// The backup is in progress or has failed permanently. `message` is from its status.
+    /// The EtcdBackup `name` is in progress, or has failed for good if `failed`. `message` is from its status.
     Awaited { name: String, message: Option<String>, failed: bool },
 }
 
@@ -169,12 +169,12 @@ pub enum PreRestoreBackup {
 struct ParsedRequest<'a> {
     backup: &'a str,
     anyway: bool,
-    /// Start of the outage during which the request is valid. It is part of the command that the operator recommends.
+    /// If set, the restore may run only during the outage that began at this time. Suggested commands include it.
     outage: Option<Timestamp>,
 }
 
-/// Parses the `restore` annotation `value` for the etcd cluster with the ID `cluster`. Returns `None` if `value` names
-/// another ID. That is the case after the restore, because a restore changes the cluster ID.
+/// Parses `value`, the `restore` annotation. Returns `None` if the annotation is for an etcd cluster ID other than
+/// `cluster`. A restore changes the cluster ID, so a completed request also yields `None`.
 fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedRequest<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
@@ -200,24 +200,24 @@ fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedReque
     }
 }
 
-/// Adds the decryption key Secret `keys` to `source`. Fails if the backup is encrypted and `keys` is `None`, with an
-/// error that names the spec field `place`. A point-in-time target is not checked, as only the store knows its backup.
+/// Returns `source` with `keys` as its decryption Secret. Fails if a named backup is encrypted and `keys` is `None`;
+/// the error asks the user to fill in the spec field `field`. For a point in time, only the store knows the backup.
 fn with_decryption_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
-    place: &str,
+    field: &str,
 ) -> Result<RestoreSource, String> {
     if source.by_name && source.is_encrypted && keys.is_none() {
         return Err(format!(
-            "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {place}.identitySecretRef",
+            "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {field}.identitySecretRef",
             source.backup
         ));
     }
     Ok(RestoreSource { keys, ..source })
 }
 
-/// Returns the last full backup before the target `to`, or else the first one after it. The operator estimates from
-/// this backup how much space and which etcd version the restore needs.
+/// Returns the last full backup before the restore target `to`, or the oldest backup if all are later. The operator
+/// uses the result to estimate the disk space and the etcd version that the restore needs.
 fn base_backup_for<'a>(
     backups: &'a [EtcdBackup],
     identity: &ClusterIdentity,
@@ -240,7 +240,7 @@ pub struct RestoreResolver<'a> {
     pub stores: &'a Stores,
     pub cluster: &'a EtcdCluster,
     pub desired: &'a Desired,
-    /// Whether the agent image, which the restore pod runs, is known.
+    /// Whether the operator knows which container image to run in the restore pod.
     pub has_image: bool,
 }
 
@@ -250,8 +250,8 @@ impl RestoreResolver<'_> {
         self.observe_requested_restore(observed, now).await.0
     }
 
-    /// Returns the requested restore and the annotation that requests it. If the status shows the request as rejected,
-    /// returns only the annotation and makes no API call.
+    /// Returns the state of the requested restore, and the parsed `restore` annotation if there is one. For a request
+    /// that the status already shows as rejected, the state is `None` and no API call is made.
     pub(crate) async fn observe_requested_restore(
         &self,
         observed: &Observed,
@@ -520,7 +520,7 @@ impl RestoreResolver<'_> {
         }
     }
 
-    /// Returns the current `spec.backup`. For a drill cluster, which has none, returns that of its owner.
+    /// Returns the current `spec.backup`. A restore test's temporary cluster uses that of the cluster under test.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
         if !self.is_drill() {
             return Ok(self.cluster.spec.backup.clone());
@@ -539,8 +539,8 @@ impl RestoreResolver<'_> {
         })
     }
 
-    /// Resolves an EtcdBackup that lost its status, as in a copied namespace, by assuming that the store has it under
-    /// the same name. Returns `None` if it belongs to another bootstrapped cluster, as it may then still be pending.
+    /// Locates the backup of an EtcdBackup without a status, as in a copied namespace, by assuming that the store has
+    /// it under `name`. Returns `None` if the EtcdBackup is for another live cluster, which may not have taken it yet.
     async fn resolve_backup_without_status(
         &self,
         name: &str,
@@ -567,8 +567,8 @@ impl RestoreResolver<'_> {
         }))
     }
 
-    /// Fails if the backup is from a later minor release of etcd, or if it has authentication enabled and the cluster
-    /// does not require client certificates. Runs before any member is stopped.
+    /// Checks, before any member is stopped, that this cluster can use the backup. The backup must not be from a later
+    /// minor release of etcd. If the backup has authentication enabled, the cluster must require client certificates.
     fn check_compatible(&self, name: &str, status: &EtcdBackupStatus) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
         if let Err(why) = self.desired.version.check_can_restore(made) {

@@ -1,13 +1,13 @@
-//! Decides whether a restore with `/anyway` may skip the backup of the current data.
+//! Decides whether an in-place restore may skip the pre-restore backup of the current data, as `/anyway` requests.
 //!
-//! For an encrypted source, serving members are not stopped until a pod has verified the decryption keys. The operator
-//! cannot read the keys. It relies on the pod of the pre-restore backup, which checks the keys first: if that pod fails
-//! at a later step, the keys are correct.
+//! If the backup to restore is encrypted, working members are stopped only once the decryption keys are known to be
+//! correct. The operator cannot read the keys, so the pre-restore backup's pod checks them as its first step. If that
+//! pod fails at any later step, the keys are correct.
 
 use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Observed};
 
-/// Whether the restore may proceed without a backup of the current data. `is_saved` means that this backup is complete.
-/// If it is incomplete, `reason` says why.
+/// Whether an in-place restore may honour the user's request to skip the backup of the current data. `is_saved` is true
+/// if that backup is complete. Otherwise `reason` says what is holding it up.
 pub(in crate::observe) fn may_skip_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,

@@ -98,7 +98,7 @@ fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTermin
     container.state.as_ref()?.terminated.as_ref()
 }
 
-/// Whether the pod's backup agent container is running, in which case it may be reading a snapshot from a member.
+/// Whether the pod's `agent` container, which takes the backup, is running. If so, it may be reading a snapshot.
 pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
     let mut all = pod.status.iter().flat_map(container_statuses);
     all.any(|it| {
@@ -162,8 +162,8 @@ fn finish_time(status: &PodStatus) -> Option<Timestamp> {
     times.max()
 }
 
-/// Returns the reason why a pod is blocked. Ignores normal startup states. Once one of the operator's containers is
-/// running, also ignores containers that are still waiting.
+/// Returns why a backup or restore pod is stuck, for example because it is unschedulable. A waiting container counts as
+/// stuck only if its reason is not part of normal startup and no container of the operator is running.
 fn blocked_reason(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);

@@ -1,6 +1,6 @@
-//! Explains the exit of the etcd sidecar that reads an imported data directory in the restore pod.
+//! Explains why an imported etcd data directory cannot be read. An etcd sidecar in the restore pod does the reading.
 //!
-//! The kubelet restarts a sidecar, so the pod itself does not fail.
+//! The kubelet restarts a failed sidecar, so the failure never shows in the pod's phase.
 
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodStatus};
 use serde_json::Value;
@@ -11,15 +11,15 @@ use crate::{
     resources::{backup::agent_pod::AGENT_CONTAINER, pod::ETCD_CONTAINER},
 };
 
-/// Once the sidecar has restarted more often than this, its last exit is reported even while it is running again.
+/// How often the restore pod's etcd sidecar may restart before the operator reports its exits even while it runs.
 const MAX_SIDECAR_RESTARTS: i32 = 2;
 
-/// Log fragments that show that etcd 3.6 found v2 keys: in the WAL (first fragment) or in a Raft snapshot (second). The
-/// first matches a stack frame, because the termination message is too short to include the error itself.
+/// Log fragments that show that etcd 3.6 rejected v2 API keys, in the WAL or in a Raft snapshot respectively. The WAL
+/// fragment is a stack frame, because the error itself is cut off from the container's termination message.
 const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
-/// Returns why the etcd sidecar last exited. Returns `None` if the agent container has finished, or if the sidecar is
-/// running and has restarted at most `MAX_SIDECAR_RESTARTS` times.
+/// Returns why the restore pod's etcd sidecar failed to read an imported data directory. Returns `None` if the agent
+/// container has finished, or while the sidecar runs and is within `MAX_SIDECAR_RESTARTS`.
 pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
