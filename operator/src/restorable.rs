@@ -1,7 +1,7 @@
-//! Which revisions of a cluster can be restored, from its backups, its continuous backup and its surviving volumes.
+//! Computes which etcd revisions can be restored from a cluster's full backups, continuous backup and volumes.
 //!
-//! Restores, recovery advice and retention all use this module. Revisions from before and after a quorum recovery
-//! cannot be compared, because the recovered cluster may reuse revision numbers for other writes.
+//! The result drives restores, recovery advice and backup retention. Do not mix revisions from before and after a
+//! quorum recovery: the recovered cluster may reuse revision numbers for different writes.
 
 use std::ops::RangeInclusive;
 
@@ -12,13 +12,13 @@ pub(crate) struct DataCopies {
     pub(crate) snapshots: Vec<i64>,
     /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
     pub(crate) missing_snapshots: Vec<i64>,
-    /// The first and last revision of each log file. A file without writes has `last = first - 1`.
+    /// The first and last etcd revision in each continuous backup log file. An empty file has `last = first - 1`.
     pub(crate) log: Vec<(i64, i64)>,
     /// The revisions on the volumes of members that still have their data.
     pub(crate) volumes: Vec<i64>,
 }
 
-/// The location of the highest recoverable revision.
+/// Where the highest recoverable etcd revision is found: in the backup store, or on a surviving member's volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoverySource {
     Store,
@@ -78,7 +78,7 @@ impl RestorableRevisions {
         }
     }
 
-    /// Returns the gap between the store's highest restorable revision and its highest recorded one, if they differ.
+    /// Returns the gap if the backup store has records of revisions above the highest one that it can restore.
     pub(crate) fn final_gap(&self) -> Option<RevisionGap> {
         let restorable = self.highest_in_store();
         self.known

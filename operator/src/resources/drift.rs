@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 pub use crate::compat::resources_drift::*;
 use crate::k8s::quantity;
 
-/// Whether `live` has every field of `desired`. NetworkPolicy ingress rules are compared in both directions, because an
-/// omitted field changes their meaning.
+/// Whether `live` has every field of `desired` with the same value. Extra fields in `live` are ignored, except in
+/// NetworkPolicy ingress rules, where an extra field changes which traffic is allowed.
 #[must_use]
 pub fn is_in_sync(live: &Value, desired: &Value) -> bool {
     contains_fields(live, desired)
@@ -53,8 +53,8 @@ pub fn contains_fields(live: &Value, desired: &Value) -> bool {
     }
 }
 
-/// The merge keys of list fields (`x-kubernetes-list-map-keys`). Server-side apply keeps items of these lists that it
-/// does not mention. A port has either `port` or `containerPort`.
+/// For each list field, the keys that identify an item (`x-kubernetes-list-map-keys`). Server-side apply merges these
+/// lists, keeping items added by others. `ports` covers both Services (`port`) and containers (`containerPort`).
 const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("containers", &["name"]),
     ("env", &["name"]),
@@ -69,7 +69,8 @@ const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("volumes", &["name"]),
 ];
 
-/// Pairs each of `items` with the candidate that has equal merge keys. `None` if the field `list` has no merge keys.
+/// Matches each element of `items` with the element of `candidates` that has the same Kubernetes merge key, skipping
+/// unmatched elements. `list` is the field name of both arrays. Returns `None` if that field has no merge key.
 pub(crate) fn pair_by_merge_key<'a>(
     list: &str,
     items: &'a Value,
@@ -83,8 +84,8 @@ pub(crate) fn pair_by_merge_key<'a>(
     Some(items.iter().filter_map(pair).collect())
 }
 
-/// Returns `live` without the items that other field managers added to keyed lists. The remaining items are in the
-/// order of `desired`.
+/// Returns a copy of the `live` object without the list items that `desired` lacks, such as an injected container. Only
+/// lists with a merge key are filtered. Their remaining items are put in the order of `desired`.
 #[must_use]
 pub fn without_added_items(live: &Value, desired: &Value) -> Value {
     let (Value::Object(fields), Value::Object(_)) = (live, desired) else {
@@ -117,8 +118,7 @@ fn is_quantity_equal(live: &Value, desired: &Value) -> bool {
     live == desired || (amount(live).is_some() && amount(live) == amount(desired))
 }
 
-/// Pod and Service fields in which the API server treats 0 or `false` as unset, because their Go types are not
-/// pointers.
+/// Pod and Service fields for which the API server cannot tell 0 or `false` from unset (non-pointer fields in Go).
 const FIELDS_UNSET_WHEN_ZERO: [&str; 11] = [
     "chapAuthDiscovery",
     "chapAuthSession",

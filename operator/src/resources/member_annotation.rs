@@ -15,7 +15,7 @@ pub struct MemberAnnotation {
     pub cluster: String,
     /// The member ID in hexadecimal, which is also the name of the data directory.
     pub member: String,
-    /// The UID of the original PVC. Used to detect copies, which may have been taken at different times.
+    /// The UID of the PVC that was annotated. Another UID reveals a copy, which may hold data from a different time.
     pub claim: String,
     /// The etcd version that the member ran.
     pub version: String,

@@ -25,14 +25,14 @@ use crate::{
 const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
-/// The configuration line that fences a member (keeps it from starting). Its value is not a valid boolean, so every
-/// etcd release exits before touching its data, even if the user sets the same option.
+/// A config line that keeps a member from starting ("fences" it). The value is deliberately not a boolean, so every
+/// etcd release exits before touching its data. This works even if the user also sets `strict-reconfig-check`.
 const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of a YAML comment that records the UID of the member's previous pod.
 const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
 
-/// Renders files with which the initial members bootstrap the cluster themselves. Used only to finish a bootstrap that
-/// an earlier release started.
+/// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
+/// to finish a bootstrap that an earlier operator release started.
 #[must_use]
 pub fn bootstrap_files(
     desired: &Desired,
@@ -51,8 +51,8 @@ pub fn config_files(
     render_files(STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
-/// Renders the members' files for a cluster that also has `external` members. `initial-cluster` names those by their
-/// IDs, because their real names may clash and etcd compares only URLs.
+/// Renders the config files for a cluster that also has `external` members, which this operator does not run.
+/// `initial-cluster` uses their IDs as names: their real names may not be unique, and etcd compares only the URLs.
 #[must_use]
 pub fn files_with_external_members(
     desired: &Desired,
@@ -87,14 +87,14 @@ fn render_files(
     members.iter().map(file).collect()
 }
 
-/// Renders the file of a member that has started before.
+/// Renders the config file of a member that has started before. Its `initial-cluster` lists only the member itself.
 #[must_use]
 pub fn started_member_file(desired: &Desired, ordinal: u32, id: u64) -> String {
     ConfigRenderer::new(desired).render_for_started_member(ordinal, id)
 }
 
-/// Renders the file with which a surviving member starts with `force-new-cluster`. The file gives the member a special
-/// recovery name, so etcd's member list shows whether the running process was started with the flag.
+/// Renders the config file that restarts a surviving member with `force-new-cluster`, to recover from quorum loss. The
+/// file also renames the member, so that etcd's member list shows when the member has started with this file.
 #[must_use]
 pub fn force_new_cluster_file(
     desired: &Desired,
@@ -110,8 +110,8 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Appends a comment with `pod`, the UID of the member's previous pod, to each file. The operator uses the UID to tell
-/// whether a pod predates the file, because it cannot ask a member that serves no requests.
+/// Records `pod`, the UID of a member's pod before a quorum recovery, in a comment in each config file. A pod with that
+/// UID predates the new file. The operator cannot ask etcd for this, because the member serves no requests.
 #[must_use]
 pub fn with_previous_pod(
     mut files: BTreeMap<String, String>,
@@ -123,7 +123,7 @@ pub fn with_previous_pod(
     files
 }
 
-/// Returns the file with the line added that keeps its member from starting.
+/// Adds an invalid line to a member's config `file`, so that etcd exits at startup. This "fences" the member.
 #[must_use]
 pub fn with_fence(file: &str) -> String {
     format!("{}{FENCING_CONFIG_LINE}\n", without_fence(file))
@@ -141,7 +141,7 @@ pub fn is_fenced(file: &str) -> bool {
     file.lines().any(|line| line == FENCING_CONFIG_LINE)
 }
 
-/// Returns the previous pod's UID, as recorded by [`with_previous_pod`].
+/// Reads the UID of a member's previous pod from the comment that [`with_previous_pod`] adds to a config file.
 #[must_use]
 pub fn previous_pod_uid(file: &str) -> Option<&str> {
     setting_value(file, PREVIOUS_POD_COMMENT)
@@ -153,8 +153,8 @@ pub fn with_existing_state(file: &str) -> String {
     file.replace(STATE_NEW_LINE, STATE_EXISTING_LINE)
 }
 
-/// Renders the file again with the desired settings, keeping its member identity and `initial-cluster`. Returns `None`
-/// if the file lacks those.
+/// Updates a member's etcd config `file` to the desired settings. Keeps the member's name, ID, `initial-cluster` and
+/// `initial-cluster-state`, and returns `None` if any of these is missing from `file`.
 #[must_use]
 pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
@@ -169,7 +169,7 @@ pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Opt
     })
 }
 
-/// The configuration keys for a member's identity and initial cluster. All other keys are settings.
+/// The keys of etcd's configuration file that identify a member and its initial cluster, as opposed to tuning etcd.
 const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "name",
     "data-dir",
@@ -179,7 +179,7 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// Returns the configuration `files` with the etcd settings of the `live` files, for use while a rollout is deferred.
+/// Returns the config `files` with their etcd settings replaced by those in `live`. Used while a rollout is deferred.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,
@@ -236,7 +236,7 @@ pub fn forces_new_cluster(file: &str) -> bool {
     file.lines().any(|line| line == FORCE_NEW_CLUSTER_LINE)
 }
 
-/// Returns the member ID in a file, taken from the name of its data directory.
+/// Reads the member ID from the text of an etcd config file, where the ID is the last part of the `data-dir` path.
 #[must_use]
 pub fn member_id(file: &str) -> Option<u64> {
     let dir = setting_value(file, "data-dir")?;
@@ -266,11 +266,11 @@ pub(super) fn initial_cluster(
     ordinals.into_iter().map(entry).collect::<Vec<_>>().join(",")
 }
 
-/// Renders the configuration lines that all members share. They take effect at a member's next start.
+/// Renders the config lines that all members share. They take effect at a member's next start.
 ///
-/// `max-learners` is always written, even for 3.5, which ignores unknown keys. Each member validates a new learner
-/// against its own limit, so one that was upgraded with an older file would disagree on the membership permanently
-/// (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
+/// `max-learners` is written even for etcd 3.5, which ignores the key, so that it is present after an upgrade. Each
+/// member checks a new learner against its own limit. A member without the key could reject a learner that the others
+/// accept, and disagree on the membership forever (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
 pub(super) fn shared_settings(desired: &Desired) -> String {
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
@@ -281,11 +281,11 @@ pub(super) fn shared_settings(desired: &Desired) -> String {
     lines + &tls::tls_settings(desired)
 }
 
-/// Returns the setting that controls etcd's compact hash check: a flag before 3.6, and a feature gate from 3.6 on. etcd
-/// 3.6 rejects a file that has both.
+/// Returns the config entry that turns etcd's compact hash check (corruption detection) on or off. The entry is a flag
+/// before etcd 3.6 and a feature gate from 3.6 on, which rejects a file that has both.
 ///
-/// This check raises an alarm for the member that differs from the majority. etcd's startup check is not used: it only
-/// detects that two members differ, and would keep a healthy member from starting next to a corrupt one.
+/// This check is used because it identifies the member that differs from the majority. etcd's startup corruption check
+/// cannot tell which of two members is corrupt, so it could keep the healthy one from starting.
 fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
     let is_on = is_on && desired.version.has_safe_hash_check();

@@ -37,7 +37,7 @@ pub(crate) fn owned_metadata(desired: &Desired, name: &str) -> Value {
     })
 }
 
-/// Adds the user's labels and annotations to `metadata`. The operator's own keys are reserved.
+/// Adds the user's labels and annotations to `metadata`. `user` must not contain keys reserved for the operator.
 pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
     for (field, more) in [("labels", &user.labels), ("annotations", &user.annotations)] {
         for (key, value) in more {
@@ -46,17 +46,17 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
     }
 }
 
-/// The label that excludes an object from Velero backups. Restoring the members' configuration into a copy of the
-/// namespace would start duplicate members, whose copied data would connect them to the original cluster.
+/// The label that excludes an object from Velero backups. If Velero restored the members' objects into another
+/// namespace, duplicate members would start there and connect to the peers of the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that names the set of default etcd settings that a cluster was created with. A cluster that uses
-/// etcd's built-in defaults has the annotation only on its PVCs.
+/// The annotation that records which set of default etcd settings a cluster was created with, such as `bounded`. For
+/// etcd's built-in defaults, only the PVCs are annotated, and not the StatefulSet or ConfigMap.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
-/// Returns the metadata of an object that members need to start. Such objects are excluded from Velero backups.
+/// Returns the metadata for an object that members need in order to start. A label keeps it out of Velero backups.
 pub(crate) fn member_object_metadata(desired: &Desired, name: &str) -> Value {
     let mut metadata = owned_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
@@ -95,8 +95,8 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
 
 /// Renders the PodDisruptionBudget that keeps evictions from breaking quorum.
 ///
-/// `voters` is the larger of the current and desired counts, so that a shrinking cluster stays protected. With one or
-/// two members, one eviction is allowed despite the outage, because node drains would otherwise never finish.
+/// For `voters`, pass the current or the desired voter count, whichever is larger, to protect a shrinking cluster too.
+/// With one or two voters, the budget allows one eviction, even though it causes an outage, so that drains can finish.
 #[must_use]
 pub fn pod_disruption_budget(desired: &Desired, voters: u32) -> Value {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);

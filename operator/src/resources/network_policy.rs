@@ -1,7 +1,7 @@
-//! Renders the NetworkPolicy of a cluster.
+//! Renders a cluster's NetworkPolicy, which always admits the members, the operator and the operator's helper pods.
 //!
-//! Invariants: members can reach each other, and the operator and its agent pods can reach them. Ports that etcd does
-//! not use stay open explicitly, because a service mesh may need them and a policy closes every port that it omits.
+//! The policy also explicitly allows all ports that etcd does not use. A service mesh may need those ports, and a
+//! NetworkPolicy blocks every port that it does not list.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     })
 }
 
-/// Returns the given peers plus the operator, in any namespace, and its agent pods.
+/// Returns NetworkPolicy peers for `sources`, for operator pods in any namespace, and for the operator's helper pods.
 fn with_operator_peers(sources: &[NetworkPolicyPeer]) -> Vec<Value> {
     let mut all = vec![
         json!({

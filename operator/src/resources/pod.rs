@@ -1,8 +1,8 @@
 //! Renders the members' pod template, and the hash that identifies outdated pods.
 //!
-//! Invariants: liveness depends neither on quorum (one slow election would restart every member) nor on free database
-//! space. The image runs unmodified, as non-root, on a read-only root file system. The user's pod template never
-//! overrides what makes a pod a member.
+//! The liveness probe ignores a full database and quorum loss, so a slow election cannot restart every member. The etcd
+//! image runs unmodified, as non-root, on a read-only root file system. The user's pod template cannot override the
+//! fields that the operator needs to run the pod as an etcd member.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -40,10 +40,10 @@ pub(crate) fn resync_patch(uid: &str, resource_version: &str) -> Value {
     annotation_patch(uid, resource_version, json!({RESYNC_ANNOTATION: "true"}))
 }
 
-/// The annotation that makes the kubelet refresh the first member's configuration file.
+/// A pod annotation that is set only because a pod update makes the kubelet refresh the pod's mounted config file.
 pub(crate) const CONFIG_REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
 
-/// Returns the patch that sets [`CONFIG_REFRESH_ANNOTATION`] on the pod with this UID, at any `resourceVersion`.
+/// Returns the patch that makes the kubelet refresh a pod's config file, by setting [`CONFIG_REFRESH_ANNOTATION`].
 pub(crate) fn refresh_config_patch(uid: &str) -> Value {
     json!({"metadata": {"uid": uid, "annotations": {CONFIG_REFRESH_ANNOTATION: "true"}}})
 }
@@ -62,8 +62,8 @@ const TERMINATION_GRACE_SECONDS: u32 = 30;
 /// The user and group ID that pods run as. It is not root, as the restricted Pod Security Standard requires.
 const NON_ROOT_UID: u32 = 65532;
 
-/// Returns the hash of the pod template and the shared configuration settings. It excludes the membership, which
-/// changes without restarts.
+/// Returns a hash of the pod template and of the etcd settings that all members share, used to detect outdated pods.
+/// The member list is not hashed, because adding or removing a member must not restart the other members.
 #[must_use]
 pub fn template_hash(desired: &Desired) -> String {
     HASH_CACHE.with_borrow_mut(|hashed| {
@@ -102,8 +102,8 @@ pub(super) fn member_pod_template(desired: &Desired) -> Value {
     template
 }
 
-/// Adds the default anti-affinity to an affinity that has none. It is only a scheduling preference, so it is not part
-/// of the hash: running members are not restarted for it.
+/// Sets the default `podAntiAffinity` if `affinity` has none. The default is only a scheduling preference, so the pod
+/// template hash ignores it and adding it restarts no member.
 fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
     const ANTI_AFFINITY_FIELD: &str = "podAntiAffinity";
     if affinity[ANTI_AFFINITY_FIELD].is_null() {
@@ -111,8 +111,8 @@ fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
     }
 }
 
-/// Restricts a node selector to Linux unless it names an OS, because etcd has no other images. Not part of the hash, so
-/// it restarts no member.
+/// Adds `kubernetes.io/os: linux` to a node selector that has no OS label, because etcd images exist only for Linux.
+/// The pod template hash ignores the added label, so adding it restarts no member.
 pub(super) fn select_linux_nodes(selector: &mut Value) {
     if selector[OS_LABEL].is_null() {
         selector[OS_LABEL] = json!("linux");
@@ -167,8 +167,8 @@ pub(super) fn scheduling_fields(pod: &PodTemplate) -> [(&'static str, Option<Val
     ]
 }
 
-/// Returns a pod security context that passes the restricted Pod Security Standard. If `pod` has its own context, the
-/// default user and group IDs are omitted, so that the user or the platform chooses them.
+/// Returns a pod security context for the restricted Pod Security Standard, overridden by the user's context in `pod`.
+/// Default user and group IDs are set only if the user gave no context, so that a platform can assign its own IDs.
 pub(super) fn security_context(pod: &PodTemplate) -> Value {
     let ids =
         json!({"runAsUser": NON_ROOT_UID, "runAsGroup": NON_ROOT_UID, "fsGroup": NON_ROOT_UID});
@@ -207,7 +207,7 @@ fn default_anti_affinity(desired: &Desired) -> Value {
     }]}})
 }
 
-/// Returns the constraint that spreads members over zones. After first scheduling, a member's volume fixes its zone.
+/// Returns the default `topologySpreadConstraints`. They matter only at first scheduling: volumes then pin the zones.
 fn default_zone_spread(desired: &Desired) -> Value {
     json!([{
         "maxSkew": 1,
@@ -296,8 +296,8 @@ fn liveness_path(desired: &Desired) -> &'static str {
     }
 }
 
-/// Returns a startup probe that gives etcd an hour to start, because replaying a large WAL is slow and restarting a
-/// member that waits for DNS does not help.
+/// Returns a startup probe that gives etcd an hour to start. A member may be replaying a large WAL or waiting for DNS,
+/// and a restart would not help in either case.
 fn startup_probe(desired: &Desired) -> Value {
     json!({
         "httpGet": {"path": liveness_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},
@@ -320,8 +320,8 @@ const LIVENESS_PERIOD_SECONDS: i64 = 10;
 /// The assumed defragmentation throughput of a slow disk.
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
-/// Returns the liveness probe's `failureThreshold`. A member does not respond while it is defragmented, so this allows
-/// twice the time that a full database takes.
+/// Returns the liveness probe's `failureThreshold`. A member does not respond during defragmentation, so the threshold
+/// allows twice the time needed to defragment a full database. Clusters with etcd's own defaults get a fixed value.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
     const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
@@ -333,8 +333,8 @@ fn liveness_failure_threshold(desired: &Desired) -> i64 {
     }
 }
 
-/// Returns the largest in-use database size, in bytes, that can be defragmented in half the time that the liveness
-/// probe allows.
+/// Returns the most live data, in bytes, that a member can defragment without risking a liveness probe restart.
+/// Defragmenting this much takes half as long as the probe lets a member stay unresponsive.
 pub(crate) fn max_defragmentable_bytes(desired: &Desired) -> i64 {
     liveness_failure_threshold(desired) * LIVENESS_PERIOD_SECONDS / 2 * DEFRAG_BYTES_PER_SECOND
 }

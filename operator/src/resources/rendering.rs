@@ -1,19 +1,19 @@
-//! The version number of the operator's pod template rendering, and the annotation that records it.
+//! Versions the code that renders pod templates, so that an older operator does not overwrite a newer template.
 
 use std::collections::BTreeMap;
 
 pub use crate::compat::resources_rendering::*;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
-/// The version of this release's pod template rendering. Increment it whenever the same spec renders differently.
+/// The version of the code that renders pod templates. Increment it when a change alters the template for any spec.
 ///
-/// An operator leaves a template with a higher version unchanged. Otherwise two releases that run side by side would
-/// keep overwriting each other and restarting members.
+/// An operator never overwrites a template that has a higher version than its own. Otherwise two operator releases that
+/// run at the same time would keep overwriting each other's template and restarting members.
 pub const RENDERING_VERSION: u32 = 5;
 /// The StatefulSet and pod annotation with the rendering version.
 pub(crate) const RENDERING_ANNOTATION: &str = "etcd.etcd.io/rendering";
 
-/// Returns the rendering version of a StatefulSet. The first release wrote no annotation and counts as 1.
+/// Returns the [`RENDERING_VERSION`] of the operator that wrote the StatefulSet, or 1 if no version is annotated.
 #[must_use]
 pub fn rendering_version(set: &StatefulSet) -> u32 {
     version_from_annotations(set.metadata.annotations.as_ref())

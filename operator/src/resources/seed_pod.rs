@@ -21,8 +21,8 @@ use crate::cluster::{
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. Its value is
-/// `MEMBERS/SPEC`. It is ignored after a spec edit, when `SPEC` no longer equals [`initial_spec_value`].
+/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. The value is the
+/// member count, `/` and [`initial_spec_value`]. If the last part is outdated, the annotation is ignored.
 pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The annotation with the cluster ID and PVC UID that a seed pod was created for.
@@ -41,8 +41,8 @@ pub(super) const UNREACHABLE_PROXY_ENV: [(&str, &str); 4] = [
     ("no_proxy", ""),
 ];
 
-/// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's
-/// member.
+/// Returns the name of the pod that initializes a member's data directory. The `-seed` suffix avoids a clash with the
+/// member pods of other clusters, whose names end in a number.
 pub(crate) fn seed_pod_name(identity: &ClusterIdentity, ordinal: u32) -> String {
     format!("{}-seed", identity.member(ordinal))
 }
@@ -70,10 +70,11 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Computes the initial cluster from the spec and the PVCs' `first-seed` and `seed-limit` annotations.
+    /// Computes the initial member count and cluster token. `annotations` holds each PVC's `first-seed` annotation, and
+    /// `limit` is the `seed-limit` annotation, which lowers the member count.
     ///
-    /// A spec edit or a size limit changes the cluster token, and so the member IDs and data directory names. Old
-    /// directories are thus never reused: they may be incomplete, or for another member list or etcd version.
+    /// A spec edit or a limit gives a new token, and thus new member IDs and data directory names. This prevents reuse
+    /// of an earlier attempt's directories, which may be incomplete or have another member list or etcd version.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,
@@ -101,7 +102,7 @@ impl InitialCluster {
         cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
-    /// Returns the cluster ID and PVC UID as one string. A seed pod that is annotated with another value is outdated.
+    /// Returns `CLUSTER_ID/PVC_UID`, the value of [`SEED_INPUTS_ANNOTATION`] that an up-to-date seed pod must have.
     pub(crate) fn inputs(&self, desired: &Desired, claim_uid: &str) -> String {
         format!("{:x}/{claim_uid}", self.id(&desired.identity))
     }

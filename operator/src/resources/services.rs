@@ -41,8 +41,8 @@ pub fn peer_service(desired: &Desired) -> Value {
     })
 }
 
-/// Returns the named ports that create the SRV records for `etcdctl --discovery-srv`. A headless Service uses only
-/// `targetPort`; the port numbers just have to be unique.
+/// Returns the named Service ports from which Kubernetes creates SRV records for `etcdctl --discovery-srv`. The `port`
+/// numbers are arbitrary but unique, because the records of a headless Service use `targetPort` instead.
 fn srv_discovery_ports(desired: &Desired) -> impl Iterator<Item = Value> {
     let plain = desired.allows_plaintext().then_some(("etcd-client", 12379));
     let secure = desired.tls.as_ref().map(|_| ("etcd-client-ssl", 12380));

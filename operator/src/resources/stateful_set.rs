@@ -43,8 +43,8 @@ pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
     annotation_patch(&seen.uid, &seen.resource_version, json!({POD_MISSING_ANNOTATION: time}))
 }
 
-/// The annotation on a PVC whose data is preserved after its member was dropped, as in a quorum recovery. The value
-/// says whether the PersistentVolume or the PVC itself is retained.
+/// The annotation that marks a PVC's data to be kept after its member is removed, for example by a quorum recovery. The
+/// value names the object that is kept: `volume` for the PersistentVolume, or `claim` for the PVC.
 pub(crate) const DATA_RETENTION_ANNOTATION: &str = "etcd.etcd.io/kept";
 pub(crate) const RETENTION_BY_PV: &str = "volume";
 pub(crate) const RETENTION_BY_PVC: &str = "claim";
@@ -61,8 +61,8 @@ pub(crate) const BACKED_UP_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 /// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
-/// Returns the patch that marks a PVC as being restored. It fails if the PVC has changed since it was observed, for
-/// example through a completed restore.
+/// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails unless the
+/// PVC still has the given `uid` and resource `version`, so it cannot mark a restore that has just completed.
 pub(crate) fn restore_started_patch(uid: &str, version: &str, backup: &str) -> Value {
     annotation_patch(uid, version, json!({RESTORING_ANNOTATION: backup}))
 }
@@ -79,7 +79,7 @@ pub(crate) fn restore_completed_patch(
     annotation_patch(uid, version, annotations)
 }
 
-/// The value of [`RESTORED_ANNOTATION`] for restored data that must not be reused. It matches no restore target.
+/// A value for [`RESTORED_ANNOTATION`] that matches no backup, so that the data on the PVC is never reused.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
 /// Returns the patch that marks the restored data on a PVC as discarded, so that no restore reuses it.
@@ -90,8 +90,8 @@ pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
 /// The PVC annotation with the time at which a new cluster adopted the PVC.
 pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 
-/// Returns the patch that assigns a PVC to the cluster with the UID `by`, if the PVC is unchanged since it was
-/// observed.
+/// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `by`. The patch fails unless the
+/// PVC still has the given `uid` and resource `version`.
 pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timestamp) -> Value {
     json!({"metadata": {
         "uid": uid,
@@ -101,8 +101,8 @@ pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timesta
     }})
 }
 
-/// The PVC annotation with the largest size that `spec.storage.size` has requested. It distinguishes a lowered spec
-/// from a PVC that an autoresizer or a user has enlarged.
+/// The PVC annotation that records the highest value that `spec.storage.size` has ever had. If a PVC is larger than the
+/// spec, this value shows whether the user lowered the spec, or a user or autoresizer enlarged the PVC directly.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
 pub(crate) fn retain_volume_patch() -> Value {
@@ -113,8 +113,8 @@ pub(crate) fn data_retention_patch(uid: &str, version: &str, how: &str) -> Value
     annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: how}))
 }
 
-/// Renders the StatefulSet. `volumeClaimTemplates` is immutable, so for an existing StatefulSet the caller must keep
-/// its current templates.
+/// Renders the StatefulSet of the etcd members. To update an existing StatefulSet, the caller must replace the rendered
+/// `volumeClaimTemplates` with the existing ones, because that field is immutable.
 #[must_use]
 pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) -> Value {
     let identity = &desired.identity;
@@ -142,8 +142,8 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
     })
 }
 
-/// Renders a PVC that the operator creates instead of the StatefulSet controller. It has an owner reference from the
-/// start, so it is garbage collected even if the cluster is deleted right after creation.
+/// Renders a PVC for the operator to create directly, rather than through the StatefulSet. The owner reference is set
+/// at creation, so the PVC is garbage collected even if the EtcdCluster is deleted immediately afterwards.
 #[must_use]
 pub fn owned_claim(desired: &Desired, name: String, size: &Quantity) -> Value {
     let mut claim = json!(claim_template(desired, name, size));
@@ -192,8 +192,8 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     }
 }
 
-/// Renders a PVC's owner references and member annotation for server-side apply. The EtcdCluster owns the PVC, so that
-/// deleting the StatefulSet by hand does not delete the data.
+/// Renders the partial PVC for server-side apply that sets the PVC's owner and records the `member` whose data it
+/// holds. The owner is the EtcdCluster, so deleting the StatefulSet by hand does not delete the data.
 #[must_use]
 pub fn claim_ownership(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
     let mut annotations = json!({ARGOCD_NO_PRUNE_ANNOTATION.0: ARGOCD_NO_PRUNE_ANNOTATION.1});

@@ -1,8 +1,7 @@
-//! Renders and reads the TLS parts of a cluster's objects: certificate Secrets, CA bundles, volumes and listener
-//! settings.
+//! Renders and reads a cluster's TLS resources: certificate Secrets, CA bundles, volumes and listener settings.
 //!
-//! Invariants: a CA bundle ConfigMap is immutable, so a pod starts with exactly the CAs that its template names, even
-//! if its kubelet lags.
+//! Each CA bundle is an immutable ConfigMap that the pod template names. A pod therefore always starts with the
+//! intended CAs, even if the kubelet's ConfigMap cache is stale.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -175,7 +174,7 @@ pub(crate) fn active_certificates_secret(
 
 const SERVER_NAME_KEY: &str = "server-name";
 
-/// Returns the environment variables with which an agent connects to the members over TLS.
+/// Returns the environment variables that pass the TLS credentials in `secret` to a helper pod, such as a backup pod.
 pub(super) fn agent_env_vars(secret: &str) -> Vec<Value> {
     let all = [
         (CA_ENV_VAR, CA_BUNDLE_KEY),
@@ -210,7 +209,7 @@ pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertific
     active.is_well_formed().then_some(active)
 }
 
-/// Reads the active certificates from `secret`, and returns a TLS client for the operator together with them.
+/// Reads the certificates in `secret`. Returns the operator's TLS client, built from them, and the certificates.
 pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCertificates)> {
     let active = read_active_certificates(secret)?;
     let name = secret_text(secret, SERVER_NAME_KEY)?;
@@ -239,7 +238,7 @@ pub(crate) fn read_anonymous_certificate(secret: &Secret) -> Option<CertKeyPair>
     read_key_pair(secret, ANONYMOUS_CERTIFICATE_NAME)
 }
 
-/// Renders the certificate Secret of an EtcdUser, which owns it.
+/// Renders the Secret that holds an EtcdUser's client certificate. The EtcdUser is the Secret's owner.
 pub(crate) fn etcd_user_secret(
     desired: &Desired,
     user: &EtcdUser,

@@ -31,12 +31,12 @@ const NEXT_CA_LIFETIME: SignedDuration = DAY.saturating_mul(7300);
 /// A CA is replaced once it has less than this time left.
 const CA_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(730);
 const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
-/// A leaf certificate is renewed this long before it expires. A third of its lifetime leaves clients time to reload it.
+/// How long before expiry a leaf certificate is renewed: a third of its lifetime, to give clients time to reload it.
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
-/// The time after which all clients are assumed to trust a new CA. Even a client that reads its files only at startup
-/// must have restarted by then, because the certificate that it loaded with the old CA bundle has expired.
+/// How long after publishing a new CA the operator assumes that all clients trust it. This outlasts any client
+/// certificate issued before, so even a client that loads its TLS files only at startup has had to restart.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
 impl CertKeyPair {
@@ -152,8 +152,8 @@ impl RotatingCa {
         Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
-    /// Whether the CAs were rotated so recently that certificates from the previous CA may still be in use. False after
-    /// a forced replacement, which creates the current and the next CA at the same time.
+    /// Whether a scheduled CA rotation was so recent that certificates from the previous CA may still be in use. Always
+    /// false if the current and the next CA were created together, as when both are replaced by force.
     pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
         let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)

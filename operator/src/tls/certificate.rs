@@ -24,7 +24,7 @@ use super::{CertKeyPair, TlsError, hex};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalCertificate {
     pub server: CertKeyPair,
-    /// The PEM certificates of its CAs. Empty if a public CA signed it.
+    /// The PEM certificates of the CAs that verify this server certificate. Empty if the issuer is a public CA.
     pub authorities: Vec<String>,
 }
 

@@ -24,7 +24,7 @@ enum RotationEvent {
     Seconds(i64),
     /// A member restarts and loads the current CA bundles.
     Restart(usize),
-    /// The kubelet refreshes the Secret files of this member, or of the client if the index is `MEMBER_COUNT`.
+    /// The kubelet updates one pod's mounted Secret. Holds a member's index, or `MEMBER_COUNT` for the client pod.
     RefreshFiles(usize),
     /// The user deletes the CA Secret.
     ReplaceCa,
@@ -49,9 +49,9 @@ struct RotationModel {
     signers: ClusterCas,
     /// Each generation of certificates, with the time at which it came into use.
     history: Vec<(Timestamp, ActiveCertificates)>,
-    /// For each member, the index into `history` of its mounted Secret files. The last element is for the client.
+    /// Which entry of `history` each pod sees in its mounted Secret: one index per member, then one for the client.
     files: [usize; MEMBER_COUNT + 1],
-    /// Index into `history` of the CA bundles that each member started with.
+    /// For each member, the index of the `history` entry whose CA bundles the member loaded at startup.
     lists: [usize; MEMBER_COUNT],
     signed: BTreeMap<(String, String), bool>,
 }

@@ -52,7 +52,7 @@ pub enum TlsError {
     /// Signing failed because the certificate parameters or the issuer are invalid.
     #[error("failed to issue a certificate")]
     Make(#[from] rcgen::Error),
-    /// The named file is not a PEM certificate.
+    /// A file does not contain a PEM certificate. The string says which file.
     #[error("{0} is not a PEM-encoded certificate")]
     NotACertificate(&'static str),
     /// The named file is not a PEM private key.

@@ -15,7 +15,7 @@ pub struct Certificates {
     pub accepted: Option<String>,
     /// Certificate details for the cluster's status. `None` if TLS is not used.
     pub state: Option<CertificatesState>,
-    /// etcd users that have no certificate of their own, with the reason for each.
+    /// Maps the name of each etcd user that has no client certificate of its own to the reason why.
     pub users_without: BTreeMap<String, String>,
     /// Whether the operator is waiting for an external issuer to sign a certificate.
     pub is_awaited: bool,
@@ -28,9 +28,9 @@ pub struct CertificatesState {
     pub not_after: Option<Timestamp>,
     /// The reason why the requested certificates cannot be used.
     pub trouble: Option<String>,
-    /// A notice for users about the certificates in use.
+    /// Advice for the user if the certificates are valid but need attention, for example because of a legacy key type.
     pub note: Option<String>,
-    /// IDs of obsolete CA bundles: members started with them, but they contain none of the current CAs.
+    /// The IDs of the CA bundles that members were started with but that contain none of the cluster's current CAs.
     pub useless: BTreeSet<String>,
 }
 

@@ -1,7 +1,7 @@
-//! Makes members keep requiring client certificates as long as any EtcdUser authenticates with one.
+//! Overrides a spec edit that would stop requiring client certificates, while any EtcdUser logs in with a certificate.
 //!
-//! Invariants: neither a spec edit nor a newly started operator locks out such a user. A rollout that a previous
-//! operator process started is not reverted.
+//! The override also applies until a newly started operator has read the EtcdUsers. The exception is a rollout of the
+//! edit that the previous operator process had already begun: that rollout continues.
 
 use std::sync::Arc;
 

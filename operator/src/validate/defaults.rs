@@ -1,7 +1,7 @@
-//! Determines the set of defaults that a cluster was created with, and applies it.
+//! Finds out which set of default etcd settings a cluster was created with, and applies those defaults.
 //!
-//! A cluster without the defaults annotation dates from the earliest releases, which used etcd's own defaults. The
-//! operator's caches may be stale, so an object that is missing from them may still exist.
+//! An annotation records the set. Clusters from the earliest operator releases lack it, and use etcd's built-in
+//! defaults. The operator's caches may be stale, so a missing StatefulSet alone does not prove that a cluster is new.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
@@ -17,11 +17,11 @@ use crate::{
     },
 };
 
-/// The value of a PVC's defaults annotation if the cluster uses etcd's own defaults. Omitting the annotation would be
-/// ambiguous, because PVCs that earlier releases created do not have it.
+/// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". A missing
+/// annotation cannot mean this, because PVCs from earlier operator releases also lack the annotation.
 const ETCD_DEFAULTS_NAME: &str = "etcd";
 
-/// Fills in the settings that the spec omits, and records the defaults in the PVC annotations.
+/// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
     if let Some(image) = image_in_use(cluster, desired, live) {
         desired.image = image;
@@ -37,9 +37,9 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
-/// Returns the largest volume size that the spec has ever requested. Each PVC records the previous maximum in an
-/// annotation. For PVCs without it, the StatefulSet's claim template is used. The previous maximum is capped at the
-/// PVC's current request, because the user may revert a failed expansion.
+/// Returns the highest value that `spec.storage.size` has ever had. The earlier maximum is read from each PVC's
+/// annotation or, without one, from the StatefulSet's claim template. That maximum is limited to the size that the PVC
+/// requests now, so that a failed expansion that the user has reverted does not count.
 fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
@@ -50,8 +50,8 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     earlier.fold(desired.storage_size.clone(), |one, other| quantity::larger(&one, &other).clone())
 }
 
-/// Returns the StatefulSet's current image if the requested version is rejected. The image cannot be derived from the
-/// version, because the registry may use its own tag format.
+/// Returns the image to keep running when the spec's etcd version is rejected: the one in the StatefulSet. The image
+/// name cannot be rebuilt from the running version, because each registry may have its own tag format.
 fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) -> Option<String> {
     let spec = &cluster.spec;
     let has_other_version =
@@ -68,7 +68,7 @@ fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) ->
     is_same_version.then_some(image)
 }
 
-/// Reads the cluster's defaults from its StatefulSet, its ConfigMap or, if both were deleted, its PVCs.
+/// Returns the cluster's set of default etcd settings, as annotated on its StatefulSet, or else its ConfigMap or PVCs.
 fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
@@ -92,8 +92,8 @@ fn is_joining(cluster: &EtcdCluster) -> bool {
     wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
-/// Returns the volume size in bytes from which etcd's backend quota is derived. An increased size applies once one
-/// volume has grown to it. After a decrease, the earlier size still applies, because volumes do not shrink.
+/// Returns the volume size in bytes from which etcd's backend quota is computed. If the spec's size was raised, the new
+/// size counts once any volume has grown to it. If it was lowered, the old size counts, as volumes never shrink.
 fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects) -> i128 {
     let requested = quantity::to_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {

@@ -1,6 +1,6 @@
-//! Builds [`Desired`] from a cluster's spec and current state. The controller and `operator explain` both use it.
+//! Builds [`Desired`], the desired state of a cluster, for the controller and for `operator explain`.
 //!
-//! Invariants: the result depends only on the arguments. The template hash is computed last.
+//! This module does no I/O. It computes the pod template hash last, because the hash depends on the other fields.
 
 use kube::ResourceExt;
 
@@ -63,8 +63,8 @@ fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
     members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
 }
 
-/// Checks that the cluster can proceed although its certificates are unavailable. Only a cluster that already runs
-/// without TLS can; any other must wait for its certificates.
+/// Checks whether reconciling can continue although the cluster's certificates are unavailable. Succeeds only if the
+/// cluster is already running without TLS.
 fn check_can_run_without_tls(
     cluster: &EtcdCluster,
     certificates: &Certificates,
@@ -83,7 +83,7 @@ fn check_can_run_without_tls(
     })
 }
 
-/// Returns the peer TLS mode of the earlier cluster whose volumes this cluster adopts.
+/// Returns whether peers used TLS in the deleted cluster whose PVCs this cluster adopts, as annotated on those PVCs.
 fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| {

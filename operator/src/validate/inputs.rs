@@ -9,7 +9,7 @@ use crate::{
     tls::Certificates,
 };
 
-/// The members' current configuration. It is read from the cluster's status until the operator has queried the members.
+/// How the members are currently configured. Taken from the EtcdCluster's status until the members have been queried.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberSetup {
     /// The Kubernetes cluster domain in the members' DNS names.
@@ -18,7 +18,7 @@ pub(crate) struct MemberSetup {
     pub(crate) peers: Option<PeerConnections>,
     /// Whether the members' databases are ready for the requested minor version downgrade.
     pub(crate) may_go_back: bool,
-    /// The etcd release that members keep during a repair, even though the spec names another.
+    /// The etcd version and image to keep running while the cluster is repaired, instead of those in the spec.
     pub(crate) held: Option<EtcdRelease>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct EtcdRelease {
 }
 
 impl MemberSetup {
-    /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
+    /// Reads the members' configuration from the cluster's status. Uses `domain` only if the cluster is new.
     pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
         let status = cluster.status.as_ref();
         let recorded = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);

@@ -1,8 +1,8 @@
-//! Records the last valid spec in a StatefulSet annotation, and falls back to it when the current spec is invalid or
-//! was pruned.
+//! Records the last valid spec in a StatefulSet annotation. Falls back to that spec if the current one is invalid, or
+//! if the API server dropped fields because an older CRD is installed.
 //!
-//! Invariants: an invalid edit changes nothing in a running cluster. Fields pruned by an older CRD disable neither TLS
-//! nor backups. Backups pause only if an invalid spec also newly requests encryption.
+//! An invalid edit thus leaves a running cluster unchanged, and dropped fields do not turn off TLS or backups. The one
+//! exception: backups pause if the invalid edit also turns on backup encryption.
 
 use std::borrow::Cow;
 
@@ -19,12 +19,12 @@ use crate::{
     resources::LAST_VALID_SPEC_ANNOTATION,
 };
 
-/// Spec fields that an older CRD prunes and that are restored from the last valid spec. `bootstrap` is not listed
-/// because it applies only once.
+/// The spec fields to copy from the last valid spec if the API server dropped them because an older CRD is installed.
+/// `bootstrap` is not copied, because it matters only when the cluster is created.
 const PRESERVED_FIELDS: [&str; 6] =
     ["tls", "networkPolicy", "backup", "defragmentation", "maintenance", "clientService"];
 
-/// The JSON content of the `followed-spec` annotation.
+/// The last valid spec of a cluster, as stored in JSON in the StatefulSet's `followed-spec` annotation.
 #[derive(Serialize, Deserialize)]
 struct RecordedSpec {
     generation: Option<i64>,
@@ -37,13 +37,13 @@ struct RecordedSpec {
 /// An EtcdCluster with its current spec if that is valid, or else with the last spec that was valid.
 pub(crate) struct LastValidSpec<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
-    /// The reason why this spec differs from the one in the EtcdCluster.
+    /// Why the operator is not using the EtcdCluster's spec as written, or `None` if it is.
     why: Option<String>,
     note: Option<String>,
 }
 
 impl LastValidSpec<'_> {
-    /// Adds the fallback reason and the `followed-spec` annotation value to `desired`.
+    /// Copies two values into `desired`: why the current spec is not in use, and the last valid spec to annotate.
     pub(super) fn add_fallback_details(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
@@ -91,8 +91,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     }
 }
 
-/// Applies the validation rules that earlier operator releases lacked. Errors that `last_valid_spec` also has are
-/// ignored. Otherwise an operator upgrade could leave a running cluster without a valid spec, and so without repairs.
+/// Checks the spec against the validation rules that were added in later operator releases. Ignores errors that are
+/// also in `last_valid_spec`, so that an operator upgrade cannot invalidate a running cluster's spec and stop repairs.
 pub(super) fn check_strict_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
@@ -115,8 +115,8 @@ fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
     windows.chain(spec.cipher_suite_conflict()).collect()
 }
 
-/// Returns a copy of `earlier` with the backup encryption recipients of the current spec, `written`. Returns `None` if
-/// errors in `written` affect backups, if `written` does not set encryption, or if the copy would be invalid.
+/// Returns the last valid cluster (`earlier`) with the backup encryption settings of the current spec (`written`).
+/// Returns `None` if `written` has no such settings or has backup-related errors, or if the result is invalid.
 fn with_current_encryption(
     written: &EtcdClusterSpec,
     earlier: &EtcdCluster,
@@ -129,8 +129,8 @@ fn with_current_encryption(
     validate_without_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups in the fallback spec `earlier` if it has no encryption but the invalid spec `written` requests it.
-/// Returns whether it did. The user may already be writing secrets, and an unencrypted upload cannot be undone.
+/// Suspends backups in the last valid spec (`earlier`) if only the current, invalid spec (`written`) asks for backup
+/// encryption. Returns whether it did. Otherwise, secrets that the user expects to be encrypted could leak for good.
 fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
@@ -148,8 +148,8 @@ pub(crate) struct SpecForBackups<'a> {
     pub(crate) may_prune: bool,
 }
 
-/// Returns the spec that applies to the cluster's backups. Pruning is disabled while a spec error affects backups, or
-/// if there is no valid spec.
+/// Returns the cluster with its last valid spec, for configuring backups, and whether old backups may be deleted.
+/// Deletion is not allowed if the current spec has an error that affects backups, or if no valid spec exists.
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
@@ -193,8 +193,8 @@ fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> L
     }
 }
 
-/// Whether the first release's CRD has pruned fields from this object. A missing `status.retentionPolicy` shows that:
-/// the old CRD lacks the field, and every bootstrapped cluster otherwise has it.
+/// Whether the API server dropped fields from this object because the first operator release's CRD is installed. That
+/// CRD lacks `status.retentionPolicy`, so this checks for a bootstrapped cluster without that field.
 fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())

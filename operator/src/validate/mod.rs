@@ -137,7 +137,7 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     Ok(target)
 }
 
-/// Like [`validate`], but leaves out the template hash, which must be computed last.
+/// Like [`validate`], but does not compute the pod template hash, so that the caller can first change other fields.
 fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
     let target = validate_fields(spec)?;
@@ -251,7 +251,7 @@ fn tls_settings(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec
     (tls, invalid)
 }
 
-/// Switches to the version and image of the pending downgrade. Call this once etcd has prepared its databases.
+/// Sets the version and image in `desired` to the downgrade target. Call this once etcd is ready for the downgrade.
 #[must_use]
 pub fn apply_downgrade(mut desired: Desired) -> Desired {
     if let Some(Downgrade { to, image }) = desired.downgrade.take() {
@@ -267,8 +267,8 @@ pub(crate) fn image_repository(image: &str) -> &str {
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for the etcd version `runs`. If that is the requested version `target`, a custom tag or digest in
-/// `image` is kept, because registries tag releases differently. Otherwise the tag becomes `v{runs}`.
+/// Returns the image for running etcd version `runs`, which is normally `image` with the tag `v{runs}`. If `runs` is
+/// the spec's version (`target`), a tag or digest already in `image` is kept, as registries tag releases differently.
 fn image_for_version(
     image: &str,
     target: EtcdVersion,

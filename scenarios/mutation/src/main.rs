@@ -1,4 +1,4 @@
-//! Mutation testing with one build for all mutants. `docs/reference/test-results.md` describes the method.
+//! A mutation testing tool that compiles all mutants into one binary. See `docs/reference/test-results.md`.
 
 mod error;
 mod guards;

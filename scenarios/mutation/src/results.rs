@@ -26,7 +26,7 @@ pub struct Results {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Stage {
     pub name: String,
-    /// The IDs of the mutants that a passing command reached: their condition had the opposite of the forced value.
+    /// The IDs of the mutants that would have changed their condition's value during a passing run without mutation.
     pub reached: BTreeSet<usize>,
     /// For each caught mutant, the command that failed.
     pub caught: BTreeMap<usize, String>,

@@ -1,7 +1,7 @@
-//! Runs a set of commands against the surviving mutants.
+//! Runs test commands against the mutants that no earlier stage of mutation testing has caught.
 //!
-//! Each command first runs without a mutant, and logs the mutants that would have changed the value of a guard. The commands
-//! are deterministic, so only those mutants can change its result, and only they are tried.
+//! Each command first runs unmutated and logs the mutants that would have changed the value of a condition. Only those
+//! mutants are then tried with that command: the command is deterministic, so no other mutant can make it fail.
 
 use std::{
     collections::BTreeSet,

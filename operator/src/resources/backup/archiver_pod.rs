@@ -28,13 +28,13 @@ pub(crate) const POD_HASH_ANNOTATION: &str = "etcd.etcd.io/made-from";
 /// The annotation that lets the cluster autoscaler evict the pod. The operator recreates it within seconds.
 const SAFE_TO_EVICT_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
 pub(crate) const ARCHIVER_HTTP_PORT: u16 = 8080;
-/// The log archiver's resource requests. Its limits are those of a member.
+/// The CPU and memory requests of the log archiver container. Its resource limits are copied from the etcd members.
 const ARCHIVER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 pub struct ArchiverPodInputs<'a> {
     /// The operator's image, which contains the log archiver.
     pub image: &'a str,
-    /// Environment variables besides the credentials.
+    /// Extra environment variables for the log archiver's container, not including the backup store's credentials.
     pub variables: &'a BTreeMap<String, String>,
     /// The cluster's `spec.backup`.
     pub options: &'a BackupOptions,
@@ -102,8 +102,8 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     Some(pod)
 }
 
-/// Returns the archiver pod's labels. If no Service for the members can select those labels, also removes the readiness
-/// gate from `spec`, because a running pod that is never ready fires the `KubePodNotReady` alert.
+/// Returns the log archiver pod's labels, and removes the readiness gate from `spec` if no member Service can select
+/// them. The gate only serves to keep the pod out of those Services, and it triggers the `KubePodNotReady` alert.
 fn choose_labels(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
@@ -118,8 +118,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
     agent_labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
 }
 
-/// Returns the archiver `pod` with the user labels that backup pods have, because an admission policy may require them.
-/// Also adds a readiness gate, so that no Service routes to the pod. Returns `None` if no label is missing.
+/// Adds the user's pod labels to the log archiver `pod`, because an admission policy may require them. Also adds a
+/// readiness gate that keeps the pod out of Services. Returns `None` if `pod` already has all the labels.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels = template::labels_alongside_members(&desired.pod_template, own, &identity.labels());

@@ -26,8 +26,8 @@ pub struct DesiredCertificates<'a> {
     pub now: Timestamp,
 }
 
-/// Whether members accept client certificates from the external CA that signed their server certificate. That CA may
-/// also issue certificates to unrelated requesters.
+/// Whether members accept client certificates from the external CA that signed their server certificate. Accepting them
+/// is a risk if that CA also issues certificates to parties that should have no access to etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExternalCaPolicy {
     /// Members also accept client certificates from the external CA.

@@ -23,9 +23,9 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate that a member's gRPC gateway presents to that member. `None` if an earlier release issued
-    /// the certificates. It has no common name: etcd would use that name as the user of any proxied request without a
-    /// forwarding header.
+    /// The client certificate with which a member's gRPC gateway connects to that same member. It has no common name,
+    /// because etcd would run proxied requests that lack a forwarding header as the user of that name. `None` if an
+    /// earlier operator release issued the certificates.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
@@ -46,7 +46,7 @@ impl ActiveCertificates {
         pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
     }
 
-    /// Whether changing from `self` to `next` removes a CA from the bundle that clients or peers trust.
+    /// Whether clients or peers trust a CA in `self` that they no longer trust in `next`.
     #[must_use]
     pub fn loses_ca_in(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));

@@ -1,8 +1,8 @@
 //! Computes the next step of a certificate or CA rotation: trust the new CA, switch to its certificates, then stop
 //! trusting the old CA.
 //!
-//! Invariants: no step leaves a member and a client that reject each other. Each step depends only on the certificates
-//! in use, the desired ones and the time.
+//! Members and clients accept each other's certificates after every step. No progress is stored: the next step is
+//! computed from the current certificates, the desired certificates and the time.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,8 +13,8 @@ use crate::tls::{
     certificate::{expiry_time, is_chain_signed_by, subject_alt_names},
 };
 
-/// Time for a new CA bundle to reach clients before its certificates are used. The kubelet refreshes mounted Secrets
-/// within a minute or two.
+/// How long the operator waits between publishing a new CA and using certificates signed by that CA. The wait lets
+/// clients receive the CA: the kubelet takes a minute or two to refresh a mounted Secret.
 pub(super) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 /// Common name of the operator's certificate. With auth enabled, etcd uses it as the user name, and `root` has full
@@ -94,8 +94,8 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
-    /// Returns the server certificate's expiry time, or that of a client or peer certificate if it is earlier and its
-    /// renewal is overdue. A renewal can be overdue while members have yet to restart and trust a new CA.
+    /// Returns the earliest expiry time among the server certificate and any client or peer certificates that are due
+    /// for renewal. Renewal of those can be delayed, because members must first restart to trust a new CA.
     pub(crate) fn first_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
@@ -164,7 +164,7 @@ impl ActiveCertificates {
         Ok(is_named && self.server.is_up_to_date(signer, desired.now)?)
     }
 
-    /// Whether the server certificate may be replaced: clients already trust the new CA, or the certificate expired.
+    /// Whether the server certificate can be replaced now: clients trust the new one's CA, or the old one has expired.
     fn can_replace_server_cert(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
         let signers = desired.server_cas();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));

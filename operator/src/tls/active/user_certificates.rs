@@ -1,6 +1,6 @@
 //! Issues client certificates for individual etcd users.
 //!
-//! Invariant: they are signed by the same CA as the shared client certificate, so members always accept them.
+//! Each is signed by the CA of the cluster's shared client certificate, because members always trust that CA.
 
 use jiff::Timestamp;
 
@@ -10,8 +10,8 @@ use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubjec
 impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
     ///
-    /// Returns `existing` unchanged if the CA that signed the shared client certificate is no longer in `signers`.
-    /// Members accept both the old and the new CA until the shared certificate is reissued.
+    /// Uses the CA that signed the shared client certificate (`self.user`). If `signers` no longer has that CA, returns
+    /// `existing`, which stays usable: members keep trusting the old CA until the shared certificate is reissued.
     pub fn user_certificate(
         &self,
         name: &str,
@@ -22,7 +22,8 @@ impl ActiveCertificates {
         self.issue_or_renew_leaf(&CertificateSubject::Client(name), existing, signers, now)
     }
 
-    /// Like [`Self::user_certificate`], but without a common name, for clients that log in with a password.
+    /// Returns a client certificate without a common name, for clients that log in with a password. Reuses `existing`
+    /// unless it needs renewal.
     pub fn anonymous_certificate(
         &self,
         existing: Option<CertKeyPair>,

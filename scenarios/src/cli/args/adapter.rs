@@ -10,16 +10,15 @@ use crate::scenario::{EtcdVersion, parse_version};
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "For any operator")]
 pub struct AnyOperator {
-    /// The operator's adapter: a file, or one of ours, etcd-io, cozystack, etcd-k8s-operator. The world then defaults
-    /// to `serve`, and --operator is the command that starts the operator.
+    /// The adapter that describes the operator under test: a file, or a built-in name (`ours`, `etcd-io`, `cozystack`,
+    /// `etcd-k8s-operator`). With an adapter, --world defaults to `serve`, and --operator starts the operator.
     #[arg(long, value_name = "FILE|NAME")]
     pub adapter: Option<PathBuf>,
     /// The command for a second build of the operator, such as its last release, for scenarios that run two builds side
     /// by side.
     #[arg(long, value_name = "COMMAND", requires = "adapter")]
     pub beside: Option<String>,
-    /// Use the relaxed limits of a score card: timeouts are two minutes longer, and stalls are reported but do not
-    /// fail.
+    /// Use the relaxed limits of `scenarios card`: add two minutes to timeouts, and report stalls without failing.
     #[arg(long, requires = "adapter")]
     pub fair: bool,
 }
@@ -58,8 +57,8 @@ pub struct Card {
     /// The shell command that starts an operator; repeat for each operator to score.
     #[arg(long, value_name = "COMMAND", required = true)]
     pub operator: Vec<String>,
-    /// The adapter for each --operator, in the same order: a file, or one of ours, etcd-io, cozystack,
-    /// etcd-k8s-operator.
+    /// The adapter that describes each --operator, in the same order: a file, or a built-in name (`ours`, `etcd-io`,
+    /// `cozystack`, `etcd-k8s-operator`).
     #[arg(long, value_name = "FILE|NAME", required = true)]
     pub adapter: Vec<PathBuf>,
     /// The number of runs per scenario, with seeds starting at 1.

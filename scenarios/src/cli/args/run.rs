@@ -14,7 +14,7 @@ use crate::{
 /// Options of `scenarios run`.
 #[derive(Clone, Debug, Args)]
 pub struct Run {
-    /// Names (see `scenarios list --short`), such as 'tls-*', or paths of scenario files.
+    /// The scenarios to run: file paths, built-in names (see `scenarios list --short`) or patterns such as 'tls-*'.
     #[arg(required_unless_present = "all", value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
     /// Run all built-in scenarios.
@@ -36,11 +36,11 @@ pub struct Run {
     /// The number of parallel runs in the world `sim`. Results are still printed in order.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
-    /// The wall-clock limit for a run in the world `sim`. A run that exceeds it counts as a crash, and the next one
-    /// starts.
+    /// With `--world sim`, the real-time limit for each run. A run that takes longer is reported as a crash, and the
+    /// remaining runs continue.
     #[arg(long, value_name = "DURATION")]
     pub timeout: Option<Span>,
-    /// Print only the runs that failed or tested nothing, and the verdict.
+    /// Print only the overall result, and the runs that failed or that tested nothing (see --strict).
     #[arg(long, short, conflicts_with = "json")]
     pub quiet: bool,
     /// Run this version of etcd instead of the one in the file.
@@ -49,8 +49,8 @@ pub struct Run {
     /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// Fail a run if a fault tested nothing: it never triggered, lasted no time, or had no expectation after it. Also
-    /// fail a run with traffic in which no write was acknowledged.
+    /// Fail a run that tested nothing: one of its faults never triggered, had zero duration, or was not followed by any
+    /// check, or its clients sent traffic but no write was acknowledged.
     #[arg(long)]
     pub strict: bool,
     /// Plant this bug in the operator instead of the one that the file names, if any; `scenarios planted` lists the
@@ -63,8 +63,8 @@ pub struct Run {
     /// Write a JUnit report as well.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub junit: Option<PathBuf>,
-    /// Also write the trace of every request and state change. With several runs, writes that of the first failure, or
-    /// else of the last run.
+    /// Write a trace of every request and state change to this file. With several runs, the file holds the trace of the
+    /// first failed run, or of the last run if none failed.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub trace: Option<PathBuf>,
     /// Write the client histories of all runs as JSON lines, for an independent linearizability checker.

@@ -32,11 +32,11 @@ pub struct Fuzz {
     /// Run all seeds and collect every failure, instead of stopping at the first.
     #[arg(long)]
     pub keep_going: bool,
-    /// Stop once every situation (see --situations) has been reached this many times. Fail if that has not happened
-    /// after --seeds seeds.
+    /// Stop once faults have been injected this many times in each cluster state that --situations lists. Fail if the
+    /// --seeds limit is reached first.
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u64).range(1..))]
     pub until_reached: Option<u64>,
-    /// Fail if a planner rule, an action or a waiting reason was never reached.
+    /// Fail unless the runs exercised every rule, action and reason for waiting in the operator's planner.
     #[arg(long)]
     pub require_coverage: bool,
     /// Do not shrink failing scenarios.
@@ -79,8 +79,8 @@ pub struct Fuzz {
     /// Seconds between progress lines when standard error is not a terminal.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub tell_every_s: u64,
-    /// List the cluster situations in which faults were and were not injected, and the planner rules, actions and
-    /// waiting reasons that were reached.
+    /// Print coverage: the cluster states ("situations") in which faults were injected and those in which none were.
+    /// Also list the rules, actions and reasons for waiting that the operator's planner used.
     #[arg(long)]
     pub situations: bool,
     /// Print the generated scenarios instead of running them.
@@ -99,7 +99,7 @@ impl Fuzz {
     }
 }
 
-/// Whether the command line of `fuzz` has `--out` or `--shard`. It adds no option of its own.
+/// Whether `fuzz` writes a result file for `scenarios merge`. Not a flag: true if `--out` or `--shard` was given.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteShardResult(pub bool);
 
@@ -130,9 +130,9 @@ impl Args for WriteShardResult {
 pub enum GeneratorKind {
     /// Unscripted for three seeds in four, and scripted for the others.
     Mixed,
-    /// Random edits of any field, annotations and faults that overlap, in a random environment.
+    /// Random spec edits, annotation changes and faults, which may overlap in time, in a random environment.
     Unscripted,
-    /// One of the built-in scripts, with random faults and exact expectations.
+    /// A built-in sequence of user actions whose expected results are known exactly, plus random faults.
     Scripted,
 }
 
@@ -166,7 +166,7 @@ pub struct Ci {
     /// Do not shrink failing scenarios; use this when `scenarios merge` follows.
     #[arg(long)]
     pub no_shrink: bool,
-    /// Fail unless the generated scenarios reached every planner rule, action and waiting reason.
+    /// Fail unless fuzzing exercised every rule, action and reason for waiting in the operator's planner.
     #[arg(long)]
     pub require_coverage: bool,
 }
@@ -177,16 +177,16 @@ pub struct Merge {
     /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
     #[arg(required = true, value_name = "DIR")]
     pub folders: Vec<PathBuf>,
-    /// Folder for the reports. Its subfolder `found` gets one scenario and one page per cause.
+    /// The directory for the reports. An example scenario and HTML report for each failure cause go into `found` in it.
     #[arg(long, default_value = "merged", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// Fail unless the shards together reached every planner rule, action and waiting reason.
+    /// Fail unless the shards together exercised every rule, action and reason for waiting in the operator's planner.
     #[arg(long)]
     pub require_coverage: bool,
     /// Do not shrink failing scenarios.
     #[arg(long)]
     pub no_shrink: bool,
-    /// The wall-clock limit for shrinking the shortest scenario of each failure cause.
+    /// The real time to spend minimizing each distinct failure, starting from its shortest failing scenario.
     #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
     pub shrink_for: Span,
     /// The wall-clock limit for shrinking all failures together; the report lists those left unshrunk.
@@ -225,11 +225,11 @@ pub struct Sweep {
     /// Name or path of a scenario.
     #[arg(default_value = "walk-1-3-5-3-1")]
     pub scenario: String,
-    /// The fault to inject, as a scenario sentence. By default, the operator is killed before and after each of its
-    /// writes.
+    /// The fault to inject, written as a line of a scenario file, such as 'stall the watches for 10s'. By default, each
+    /// run kills the operator just before or after a different one of its writes.
     #[arg(long, value_name = "SENTENCE")]
     pub fault: Option<String>,
-    /// The interval between the times at which the fault is injected.
+    /// With --fault, the time step of the sweep: 1s injects the fault at 1s in the first run, at 2s in the second, etc.
     #[arg(long, default_value = "1s")]
     pub every: Span,
     /// The random seed.
@@ -246,18 +246,19 @@ pub struct Sweep {
 /// Options of `scenarios planted`.
 #[derive(Debug, Args)]
 pub struct Planted {
-    /// The planted bugs to search for. Without names or options, lists all bugs with their descriptions.
+    /// The names of the deliberately injected bugs to search for. With no arguments at all, the command lists the bugs.
     pub names: Vec<String>,
     /// Search for all planted bugs.
     #[arg(long)]
     pub run: bool,
-    /// The number of generated scenarios to try per bug, after the fault-free scaling scenario. Defaults to 30.
+    /// The maximum number of random scenarios to run in search of each bug. Defaults to 30. The built-in scenario
+    /// walk-1-3-5-3-1 always runs first.
     #[arg(long)]
     pub seeds: Option<u64>,
     /// Search only for shard I of N of the bugs, such as 3/8.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// Write the score card to this file as Markdown.
+    /// Write a Markdown report of which injected bugs were detected to this file.
     #[arg(long, value_name = "FILE", value_parser = crate::cli::parse_report_path)]
     pub card: Option<PathBuf>,
     /// Print one JSON document instead of text.

@@ -14,22 +14,22 @@ use crate::{
 /// Options of `scenarios soak`.
 #[derive(Clone, Debug, Args)]
 pub struct Soak {
-    /// The environment to run in. Days take minutes in `sim`; the other worlds run in real time.
+    /// The environment to run in. `sim` simulates days within minutes. All other environments run in real time.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
     pub world: WorldKind,
-    /// Days to run, on the world's clock; added to --hours.
+    /// The duration of the run in days, added to --hours: simulated time with `--world sim`, and real time otherwise.
     #[arg(long, default_value_t = 0.0)]
     pub days: f64,
-    /// Hours to run, on the world's clock.
+    /// The duration of the run in hours: simulated time with `--world sim`, and real time otherwise.
     #[arg(long, default_value_t = 0.0)]
     pub hours: f64,
     /// The random seed. Defaults to 1, or to the next seed if --out contains an earlier soak run.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// The minimum interval between fault episodes.
+    /// The minimum time between the starts of two episodes. An episode changes the cluster while faults are injected.
     #[arg(long, default_value = "1h", value_name = "DURATION")]
     pub episode: Span,
-    /// The interval between reports, on the world's clock.
+    /// The interval between progress reports: simulated time with `--world sim`, and real time otherwise.
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     pub report_every: Span,
     /// Back up the cluster at this interval, and restore and verify the latest backup just as often.
@@ -44,7 +44,7 @@ pub struct Soak {
     /// Reads per second, summed over all clients.
     #[arg(long, default_value_t = 1)]
     pub reads: u32,
-    /// The interval that --puts and --reads refer to, instead of one second.
+    /// The time unit of --puts and --reads. For example, `--puts 5 --per 1m` means five writes per minute.
     #[arg(long, default_value = "1s", value_name = "DURATION")]
     pub per: Span,
     /// Only inject faults whose name contains this text; may be repeated.
@@ -56,17 +56,17 @@ pub struct Soak {
     /// Run this version of etcd.
     #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub etcd_version: Option<EtcdVersion>,
-    /// Only upgrade to this etcd version, for worlds that lack the images of other versions; may be repeated.
+    /// Limit upgrades to this etcd version; may be repeated. Use this if the images of other versions are unavailable.
     #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub upgrade_to: Vec<EtcdVersion>,
     /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// The directory for the soak log (one line per report) and for the episode that fails.
+    /// The directory for the log of periodic reports and, if the run fails, for the steps that led to the failure.
     #[arg(long, value_name = "FOLDER")]
     pub out: Option<PathBuf>,
-    /// Resume the soak run in --out, if there is one: a new cluster runs for the remaining time with the next seed. A
-    /// run that has failed or finished only prints its verdict.
+    /// Continue the interrupted soak run saved in --out, if any: start a new cluster with the next seed and run it for
+    /// the remaining time. If the saved run has already failed or finished, only print its result.
     #[arg(long, requires = "out")]
     pub resume: bool,
     /// Serve Prometheus metrics at /metrics on this address, such as 127.0.0.1:9090.

@@ -1,6 +1,6 @@
-//! `scenarios adapter`: creates one cluster and prints each value that the adapter reads from it.
+//! `scenarios adapter`: tests an adapter, the file that tells the harness how to work with an etcd operator.
 //!
-//! If an expression in the adapter file never yields a value, the command prints why.
+//! Creates one cluster, and prints the value of each expression in the adapter, or why the expression has no value.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! `scenarios card`: scores operators by running each scenario in a separate process.
+//! `scenarios card`: compares etcd operators by running the same scenarios against each, one process per run.
 //!
-//! The operators' runs are interleaved, so that machine load affects them equally. The HTML page is rewritten after
-//! every run, so it survives an interruption.
+//! Runs alternate between the operators, so that machine load affects all operators equally. The HTML report is
+//! rewritten after every run, so that an interrupted command still leaves partial results.
 
 use std::{
     env, io,
@@ -182,8 +182,8 @@ async fn execute_runs(
     Ok(())
 }
 
-/// Executes `run` in a child process. Returns the index of its score card, its result, and whether the process crashed
-/// before it printed a report.
+/// Executes `run` in a child process. Returns a tuple of the index of the score card that the run belongs to, the run's
+/// result, and whether the child crashed without printing a report.
 async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), CommandError> {
     let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);

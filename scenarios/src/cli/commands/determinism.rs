@@ -74,7 +74,7 @@ fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandEr
         .map_err(io_error("start a run"))
 }
 
-/// Waits for a run and returns its trace hash. A failed run has one too: failing the same way twice is deterministic.
+/// Waits for the `child` process that runs a scenario, and returns the hash of its event trace, even if the run failed.
 fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
     let output = child.wait_with_output().map_err(io_error("read a run's output"))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();

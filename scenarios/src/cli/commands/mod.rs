@@ -60,7 +60,7 @@ pub enum CommandError {
 }
 
 impl CommandError {
-    /// Turns an environment error into a bad-input error, for checks of the command line made before anything runs.
+    /// Converts [`Self::Cannot`] to [`Self::BadInput`]. Used for errors found while checking the command line.
     fn into_bad_input(self) -> Self {
         match self {
             Self::Cannot(text) => Self::BadInput(text),

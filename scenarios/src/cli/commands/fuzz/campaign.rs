@@ -52,7 +52,7 @@ pub(super) struct Campaign<'a> {
 }
 
 pub(in crate::cli::commands) enum CampaignRole {
-    /// Runs seeds, and writes the result to `folder`. `suite` holds the scenario results of `scenarios ci`, if any.
+    /// Runs its share of the seeds and writes the result to `folder`. For `ci`, `suite` has the test suite's results.
     Shard {
         folder: PathBuf,
         suite: Option<SuiteResult>,
@@ -99,7 +99,7 @@ impl<'a> Campaign<'a> {
         self.options.shard.select(self.saved_failures.tasks())
     }
 
-    /// Records the finished results in `first`, then runs `tasks` until all are done or the time limit is reached.
+    /// Runs the campaign: records `first` (results of runs already done), then runs `tasks` until done or out of time.
     pub(super) fn run(
         &mut self,
         first: Vec<TaskResult>,

@@ -20,7 +20,7 @@ pub(super) struct ScenarioGenerator {
     kind: GeneratorKind,
     /// The fault kinds that both the scripted and the unscripted generator can inject.
     pub(super) kinds: Vec<Fault>,
-    /// The fault kinds that the unscripted generator can inject, a superset of `kinds`.
+    /// The fault kinds available to scenarios of random actions: `kinds`, plus those that scripts do not support.
     all_kinds: Vec<Fault>,
 }
 

@@ -1,7 +1,6 @@
-//! Known failure causes, taken from the saved scenarios that are marked `known to fail`.
+//! Recognizes failures with the same cause as a saved scenario marked `known to fail`. These do not fail a campaign.
 //!
-//! The cause is not stored in the scenario file. Every campaign reruns the file and computes the cause with the current
-//! build, so a scenario that now passes no longer suppresses any failure.
+//! Each campaign reruns the marked scenarios to find their causes. A scenario that now passes thus hides no failure.
 
 use super::campaign::{Campaign, worker_spawn_error};
 use crate::{
@@ -13,8 +12,8 @@ use crate::{
 };
 
 impl Campaign<'_> {
-    /// Reruns all scenario files marked `known to fail`, including those of other shards, and records why they fail. If
-    /// a file of this shard no longer fails as expected, returns its run as a new failure.
+    /// Reruns every scenario file marked `known to fail` and records its failure cause as known. Returns the runs that
+    /// did not fail as expected, to be reported as new failures, but only for the files assigned to this shard.
     pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();

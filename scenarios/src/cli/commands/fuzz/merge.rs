@@ -1,7 +1,7 @@
-//! `scenarios merge`: continues a campaign from the results of its shards.
+//! `scenarios merge`: combines the results of a fuzzing campaign that was split into shards.
 //!
-//! The merge sums the results, and then shrinks and reports failures exactly as an unsharded campaign does. If shards
-//! are missing, it still reports the failures of the others, but never passes.
+//! The command adds up the results, then shrinks and reports the failures as `scenarios fuzz` does. If any shard's
+//! result is missing, the command fails, but still reports the failures that the other shards found.
 
 use std::{path::Path, time::Duration};
 
@@ -56,7 +56,7 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
     campaign.finish()?.to_command_result()
 }
 
-/// Returns the `fuzz` options that the shards used, with the output options of the merge.
+/// Rebuilds the `scenarios fuzz` options that `shard` ran with, taking the output and shrink options from `merge`.
 fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandError> {
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {

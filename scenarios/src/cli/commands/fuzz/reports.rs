@@ -130,7 +130,7 @@ pub(super) fn current_build_id() -> Result<String, CommandError> {
     })
 }
 
-/// Returns the options that all shards of a campaign share. `merge` continues the campaign with them.
+/// Returns the `fuzz` arguments that are the same in every shard of a campaign, for `scenarios merge` to reuse.
 fn shard_common_args(options: &Fuzz) -> Vec<String> {
     let given = [
         Some(format!("--seed={}", options.seed)),

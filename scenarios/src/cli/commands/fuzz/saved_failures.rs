@@ -20,7 +20,7 @@ use crate::{
 pub(super) struct SavedFailures {
     /// The scenarios from files named `fuzz-SEED.scenario`, by seed.
     by_seed: BTreeMap<u64, Scenario>,
-    /// The files of any name that are marked `known to fail`, sorted by path.
+    /// The scenario files that contain a `known to fail` line, whatever their file name. Sorted by path.
     pub(super) known: Vec<KnownFailureFile>,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct KnownFailureFile {
     pub(super) path: PathBuf,
     pub(super) note: String,
     pub(super) task: Task,
-    /// Whether the file is no longer named `fuzz-SEED.scenario`.
+    /// Whether the file's name differs from `fuzz-SEED.scenario`, the name under which the fuzzer saves failures.
     pub(super) is_renamed: bool,
 }
 

@@ -40,7 +40,7 @@ pub(super) enum ShardError {
     Incomplete { shard: String, why: &'static str },
 }
 
-/// The shard results that can be merged, and the problems found in the set.
+/// The result files of a sharded fuzzing campaign: those that can be merged, and the errors found in checking them.
 #[derive(Debug, Default)]
 pub(super) struct ShardSet {
     /// Each result with its file, by shard number.

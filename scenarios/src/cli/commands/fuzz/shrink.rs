@@ -1,6 +1,6 @@
-//! Shrinks a campaign's failures, one per cause, within the time limits.
+//! Reduces a fuzzing campaign's failing scenarios to smaller ones that still fail, one scenario per failure cause.
 //!
-//! Invariant: a saved scenario is only replaced after a smaller failing one has been found.
+//! The work is time-limited. A saved scenario file is overwritten only once a smaller failing scenario is found.
 
 use std::time::Duration;
 

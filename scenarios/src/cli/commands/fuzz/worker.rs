@@ -1,6 +1,6 @@
 //! The worker process of a fuzzing campaign: reads one JSON task per line and writes one JSON result per line.
 //!
-//! Invariant: a failure's HTML page is recorded during the failing run itself.
+//! The HTML report of a failure comes from the run that failed, and not from a rerun.
 
 use std::io::Write;
 
