@@ -1,7 +1,7 @@
 //! A member's startup sequence, from parsing the command line to serving clients.
 //!
-//! Invariants: a failed start has etcd's exit code and log output; a member serves peers only once it has its identity,
-//! and clients only once it has published its name to the cluster.
+//! Invariants: a failed start produces the same exit code and log as etcd. A member serves peers only after it knows
+//! its member ID, and serves clients only after it has published its name to the cluster.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -29,7 +29,7 @@ use super::{
     web,
 };
 
-/// Simulated time between exec and the start of etcd's own work.
+/// Simulated delay from the launch of the etcd process until it reads its configuration.
 const EXEC_DELAY: Duration = Duration::from_millis(30);
 
 /// Interval between bbolt's attempts to lock its file (`flockRetryTimeout`).
@@ -38,10 +38,10 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The reason that a member failed to start.
 #[derive(Debug)]
 enum StartupError {
-    /// An ordinary startup error: a fatal log line and exit code 1.
+    /// Any other startup error. The member logs this message as fatal and exits with code 1.
     Refused(String),
-    /// The cluster's version, given here, is a later minor release than the member's. The member exits with "invalid
-    /// downgrade".
+    /// The member's release is older than the cluster version, which this variant holds. The member exits with the
+    /// error "invalid downgrade".
     LeftBehind(Version),
     Crashed(Crash),
     /// The member joined the cluster, but its client listener failed.

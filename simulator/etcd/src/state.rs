@@ -23,7 +23,7 @@ use super::{
 pub(super) const ALARM_NO_SPACE: i32 = 1;
 pub(super) const ALARM_CORRUPT: i32 = 2;
 
-/// The result of applying a command. Response headers hold only the revision; the RPC layer fills in the rest.
+/// The result of applying a Raft entry. Its response header has only the revision; the gRPC handler adds the rest.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Applied {
     Nothing,
@@ -44,9 +44,9 @@ pub(super) struct ReplicatedState {
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// Whether the cluster version was downgraded since the last snapshot. This forces a snapshot, because the older
-    /// release has different rules for log entries. The flag is also set when the downgrade entry is replayed
-    /// (`ClusterVersionSet` in etcd's `apply.go`).
+    /// Whether the cluster version has been lowered since the last snapshot. If so, the member takes a snapshot,
+    /// because the older release treats log entries differently. Replaying the downgrade's log entry also sets this
+    /// flag (`ClusterVersionSet` in etcd's `apply.go`).
     pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,
@@ -208,8 +208,8 @@ impl ReplicatedState {
         keys.try_for_each(|key| self.auth.check_read(caller, &key, &[]))
     }
 
-    /// Returns a header with the revision of the write just applied. It is captured here because later writes may be
-    /// applied before the response is sent.
+    /// Returns a response header with the store's current revision. Called right after a write is applied, because
+    /// later writes may raise the revision before the response is sent.
     fn applied_header(&self) -> Option<PbResponseHeader> {
         Some(PbResponseHeader { revision: self.store.revision(), ..PbResponseHeader::default() })
     }

@@ -1,4 +1,4 @@
-//! etcd's comparison of two URL lists, which resolves host names only if the URLs differ as text.
+//! Compares two URL lists as etcd does: first as text and, only if they differ, again after resolving host names.
 //!
 //! A failed DNS lookup is retried every second until the deadline.
 

@@ -93,26 +93,26 @@ impl FromStr for Version {
 /// `server/etcdserver/corrupt.go` at v3.5.6, v3.5.21 and v3.6.14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CorruptionAttribution {
-    /// Blames the first member whose hash differs from the leader's, even if the leader is the corrupt one.
+    /// Raises an alarm for the first member whose hash differs from the leader's, even if the leader is corrupt.
     WhoDiffersFromTheLeader,
-    /// Raises the alarm for member ID 0, meaning the whole cluster ("It isn't clear which member's data is corrupted").
+    /// Raises the alarm for member ID 0, which means that etcd cannot tell which member is corrupt.
     Nobody,
-    /// Blames every member whose hash differs from the majority's, or member ID 0 if there is no majority.
+    /// Raises alarms for all members whose hash differs from the majority's, or for ID 0 if there is no majority.
     WhoDiffersFromAMajority,
 }
 
 /// Behaviour that differs between etcd releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
-    /// Whether `member add` requires every voter to have been connected for 5 s. Later releases only require a quorum
-    /// of the enlarged cluster (etcd-io/etcd pull requests 21667 and 21669).
+    /// Whether adding a member requires that all voters have been connected for 5 s. In later releases, it is enough
+    /// that the connected voters are a quorum of the enlarged cluster (etcd pull requests 21667 and 21669).
     pub add_needs_every_voter: bool,
-    /// Whether `member update` turns a learner into a voter in the member list, though not in Raft (etcd-io/etcd issue
-    /// 21694).
+    /// Whether this release has etcd bug 21694: after `member update`, the member list shows a learner as a voter,
+    /// although Raft still treats it as a learner.
     pub update_drops_learner: bool,
-    /// The gRPC code of `rpc not supported for learner`.
+    /// The gRPC status code with which a learner rejects calls (`rpc not supported for learner`).
     pub learner_refusal: Code,
-    /// Whether a watch from a negative revision is rejected. Older releases start it at the current revision.
+    /// Whether etcd rejects a watch with a negative start revision. Older releases watch from the current revision.
     pub no_watch_before_the_beginning: bool,
     /// Whether the `--max-learners` flag exists. Older releases allow one learner.
     pub max_learners_flag: bool,
@@ -121,38 +121,38 @@ pub struct Quirks {
     /// gets client traffic.
     pub learners_are_unready: bool,
     pub health_has_reason: bool,
-    /// Whether a joining member's version request to a peer times out (after 7 s). Older releases wait until the
+    /// Whether a joining member gives up after 7 s when it asks a peer for its version. Older releases wait until the
     /// connection closes.
     pub version_probe_is_bounded: bool,
-    /// Whether a failed start logs `bootstrap failed` instead of `failed to start etcd` before the fatal line.
+    /// Whether a failed start logs `bootstrap failed`. If not, it logs `failed to start etcd`.
     pub names_the_bootstrap: bool,
     /// Whether Maintenance responses include the storage version, the quota and the hash revision.
     pub tells_storage: bool,
-    /// Whether, with auth enabled, reading members, status, alarms and leases requires authentication, and compaction
-    /// requires the root role.
+    /// Whether etcd applies stricter checks when auth is enabled: callers must log in to read members, status, alarms
+    /// and leases, and need the root role to compact.
     pub asks_who_looks: bool,
     /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,
-    /// Whether `--max-request-bytes` also applies to a member publishing its own name and URLs. If the limit is too
-    /// low, the member never serves clients (`publishV3` in `server.go`).
+    /// Whether `--max-request-bytes` also limits the request by which a starting member publishes its name and URLs.
+    /// With too low a limit, the member then never serves clients (`publishV3` in etcd's `server.go`).
     pub limits_own_requests: bool,
-    /// Whether the auto-compaction mode has no default when etcd reads a configuration file. Without a mode, etcd
-    /// rejects a retention given as a duration, and a bare number disables compaction (etcd issue 14894).
+    /// Whether `auto-compaction-mode` lacks a default in a configuration file (etcd issue 14894). If the mode is then
+    /// omitted, a retention such as `1h` is rejected, and a plain number disables compaction.
     pub files_have_no_compaction_mode: bool,
-    /// Whether etcd detects data from a newer minor release by the database's storage version. Older releases use the
-    /// cluster version in the log.
+    /// Whether etcd reads the storage version in its database to detect data written by a newer minor release. Older
+    /// releases detect this from the cluster version in the Raft log.
     pub knows_the_version_of_its_storage: bool,
-    /// Whether a member drops ReadIndex responses from a leader that is not in its member list (`IsResponseMsg` in
-    /// raft's `util.go`).
+    /// Whether a member ignores ReadIndex responses from a leader that is missing from its own member list, which
+    /// blocks its linearizable reads (`IsResponseMsg` in raft's `util.go`).
     pub reads_need_a_listed_leader: bool,
-    /// The whitespace between and after the two fields of an alarm in a `Status` response.
+    /// Whitespace in the alarm text of a `Status` response: (between `memberID:..` and `alarm:..`, at the end).
     pub blanks_around_alarms: (&'static str, &'static str),
     /// Which members get the CORRUPT alarm when the compact hash check fails.
     pub names_the_corrupt: CorruptionAttribution,
     /// Default of `--snapshot-count`.
     pub snapshot_count: u64,
-    /// Number of applied entries after which the log is first compacted, so that new members need a snapshot
-    /// (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
+    /// A member first compacts its Raft log after applying this many entries. From then on, new members may need a
+    /// snapshot (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
     pub first_compaction: u64,
 }
 

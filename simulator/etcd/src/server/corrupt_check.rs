@@ -35,8 +35,8 @@ impl Server {
         }
     }
 
-    /// Returns the lowest ID of a peer whose hash differs from this member's, at this member's current revision. Skips
-    /// peers that are behind that revision or were compacted at a different revision.
+    /// Hashes the keys at this member's current revision, and returns the lowest ID of a peer with a different hash.
+    /// Ignores peers that have not reached that revision or that have a different compact revision.
     async fn first_differing_peer(&self) -> Option<u64> {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();

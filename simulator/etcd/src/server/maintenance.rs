@@ -55,8 +55,8 @@ impl Server {
         }
     }
 
-    /// Runs periodic auto-compaction, which keeps `period` of history. Samples the revision ten times per `period`, or
-    /// every 6 minutes if that is more often, and compacts to the oldest sample that it has kept.
+    /// Runs periodic auto-compaction, which keeps `period` of history. Notes the current revision every tenth of
+    /// `period` (at least every 6 minutes), and compacts to the revision noted one `period` ago.
     async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
         let interval = period.min(HOUR);
         let pause = interval / 10;
@@ -114,8 +114,8 @@ impl Server {
         }
     }
 
-    /// Compares the members' hashes at a compact revision and raises CORRUPT alarms on a mismatch. Returns whether all
-    /// peers responded.
+    /// Compares the hashes that the members computed when they compacted to `revision`, and raises CORRUPT alarms if
+    /// they differ. Returns `true` if every member supplied a hash.
     async fn compare_hashes_at(self: &Arc<Self>, revision: i64) -> bool {
         let (own, hash, peers) = self.with_member(|member| {
             let peers = member.state().members.ids();
@@ -168,7 +168,7 @@ impl Server {
     }
 }
 
-/// Returns the member IDs to raise CORRUPT alarms for, given the members grouped by hash. ID 0 means the whole cluster.
+/// Chooses which members get a CORRUPT alarm when their hashes differ. ID 0 means that the culprit is unknown.
 fn members_reported_corrupt(
     attribution: CorruptionAttribution,
     leader: u64,

@@ -1,5 +1,5 @@
-//! The async wrapper around the synchronous [`Member`] state machine: runs its timers, performs its effects and shuts
-//! it down.
+//! Runs the synchronous [`Member`] state machine in async tasks: drives its timers, carries out the I/O that it
+//! requests (its "effects"), and shuts it down.
 //!
 //! Invariants: the member lock is never held across an await or while effects are performed.
 
@@ -32,9 +32,9 @@ use super::{
     state::ALARM_NO_SPACE,
 };
 
-/// Delay between failing in-flight requests and exiting, so that the responses can be sent.
+/// How long a stopping member waits before it exits, so that its error responses to pending requests get sent.
 const EXIT_DELAY: Duration = Duration::from_millis(3);
-/// How long a starting member waits for peers to connect. If they do, it shortens its first election timeout.
+/// How long a starting member watches for peers to connect, so that it can hold its first election sooner.
 const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -52,7 +52,7 @@ pub(super) struct Server {
     serves: AtomicBool,
 }
 
-/// The times at which the member must next be woken, measured from the start of the simulation.
+/// When the member's next tick is due and when its disk sync finishes, as times since the simulation started.
 #[derive(Clone, Copy, Debug, Default)]
 struct Timer {
     tick_at: Duration,
@@ -118,7 +118,7 @@ impl Server {
         read(&self.member.lock())
     }
 
-    /// Runs a closure with mutable access to the member and the current time, then performs the resulting effects.
+    /// Calls `act` with the member and the current time, then carries out the I/O that the member has requested.
     pub(super) fn with_member_mut<T>(
         self: &Arc<Self>,
         act: impl FnOnce(&mut Member, Duration) -> T,
@@ -137,7 +137,7 @@ impl Server {
         result
     }
 
-    /// Sets the tick and sync deadlines. Wakes the timer task if it would otherwise sleep past the earlier of them.
+    /// Sets when the next tick is due and when the disk sync finishes. Wakes the timer task if it would oversleep.
     fn set_timer(&self, tick_at: Duration, sync_at: Option<Duration>) {
         let mut timer = self.timer.lock();
         timer.tick_at = tick_at;
@@ -209,7 +209,7 @@ impl Server {
         }
     }
 
-    /// Records the deadline that the timer task will sleep until. Returns it with the current time.
+    /// Records that the timer task is about to sleep until the next deadline. Returns `(deadline, current time)`.
     fn arm_timer(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next_deadline();
@@ -217,12 +217,12 @@ impl Server {
         (next, self.process.now())
     }
 
-    /// Returns whether the pending disk sync has completed, and clears it if so.
+    /// Returns `true` once, when the simulated disk sync in progress has finished by `now`.
     fn take_completed_sync(&self, now: Duration) -> bool {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
-    /// Shortens the first election timeout as etcd does: at once for a single member, otherwise when peers connect.
+    /// Brings the first election forward, as etcd does: immediately for a lone member, else once peers connect.
     async fn fast_forward_first_election(self: Arc<Self>) {
         let (is_enabled, size) = self.with_member(|member| {
             let known = member.state().members.ids().count().max(self.peers.count() + 1);

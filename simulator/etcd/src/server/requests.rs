@@ -1,7 +1,7 @@
-//! Requests that wait for a leader, for consensus or for a read index, with etcd's timeouts and forwarding to the
-//! leader.
+//! Handles requests that must wait for a leader, a Raft commit or a read index. Timeouts and forwarding to the leader
+//! work as in etcd.
 //!
-//! Invariants: a request without a server-side timeout in etcd, such as a membership change, has none here either.
+//! Invariants: if etcd sets no server-side timeout on a request (such as a membership change), neither does this.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::{
 
 const FORWARD_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Bytes that replication adds to a request: its ID and two length prefixes.
+/// Bytes by which a request grows when it becomes a Raft entry: a request ID and two length prefixes.
 const REPLICATION_OVERHEAD_BYTES: usize = 17;
 
 impl Server {
@@ -35,7 +35,7 @@ impl Server {
         self.replicate_as(None, op).await
     }
 
-    /// Replicates a command through Raft. If `caller` is set, that caller's permissions are checked when it is applied.
+    /// Proposes `op` through Raft and waits for the result. `caller`'s permissions are checked when `op` is applied.
     pub(crate) async fn replicate_as(
         self: &Arc<Self>,
         caller: Option<AuthInfo>,
@@ -181,7 +181,7 @@ impl Server {
         Instant::now() + self.with_member(|member| member.config().request_timeout())
     }
 
-    /// Sends a request to the leader, and retries until `accept` returns a result or the request times out.
+    /// Sends a request to the leader. Retries until `accept` maps a response to `Some`, or the request times out.
     async fn forward_to_leader<T>(
         &self,
         kind: RequestKind,

@@ -54,7 +54,7 @@ pub(super) struct Store {
     /// Each key's versions, oldest first.
     index: BTreeMap<Vec<u8>, Vec<HistoryPosition>>,
     bytes: i64,
-    /// The part of `bytes` that is synthetic: counted in the size, but not stored.
+    /// Fake bytes that simulate a large database. They are included in `bytes`, but no data is stored for them.
     synthetic: i64,
     /// Whether the store is corrupt in a way that only changes its hash.
     is_damaged: bool,
@@ -111,7 +111,7 @@ impl Store {
         self.synthetic
     }
 
-    /// Adds synthetic bytes until the size in use is at least `bytes`.
+    /// Simulates a large database: raises the reported size to at least `bytes` without storing any data.
     pub(super) fn grow_to(&mut self, bytes: i64) {
         let missing = (bytes - self.bytes).max(0);
         self.synthetic += missing;
@@ -123,7 +123,7 @@ impl Store {
         WriteTxn { store: self, now }
     }
 
-    /// Discards key versions that are only visible before `revision`.
+    /// Compacts the history: discards the key versions that were overwritten or deleted at or before `revision`.
     pub(super) fn compact(&mut self, revision: i64) -> Result<(), Failure> {
         if revision <= self.compacted {
             return Err(Failure::Compacted);
@@ -173,7 +173,7 @@ impl Store {
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
-    /// Returns all key versions in revision order, as (index in transaction, is tombstone, key-value), for a snapshot.
+    /// Lists all key versions for a snapshot, oldest first, as `(index in its transaction, is deleted, key-value)`.
     pub(super) fn dump(&self) -> impl Iterator<Item = (i64, bool, &PbKeyValue)> {
         self.versions.iter().map(|(at, version)| (at.position, version.deleted, &version.kv))
     }

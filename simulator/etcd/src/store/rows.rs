@@ -35,8 +35,8 @@ impl Store {
         Row { key: key.to_bytes(), value: value.into() }
     }
 
-    /// Computes etcd's `HashKV` over the key versions up to `revision`. Versions at or below the compact revision count
-    /// only if they are still current at `revision`. If the store has no live key at `revision`, they all count.
+    /// Computes etcd's `HashKV`: a hash of all key versions up to `revision`. Skips versions at or below the compact
+    /// revision that are no longer current at `revision`, unless no key at all exists at `revision`.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
         let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
@@ -54,7 +54,7 @@ impl Store {
     }
 }
 
-/// Decodes a database row into its key-value, and whether it contains the extra bytes that simulate corruption.
+/// Decodes a database row. Returns the key-value pair, and whether the row is marked with simulated corruption.
 pub(crate) fn decode_row(at: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
     let mut kv = PbKeyValue::decode(row.value.clone()).ok()?;
     let is_damaged = kv.encoded_len() != row.value.len();

@@ -19,8 +19,8 @@ pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Fa
     check_overlaps(&request.failure).map(drop)
 }
 
-/// Validates each operation. Nested transactions share the limit of `max_ops` with their parent (`checkTxnRequest` in
-/// etcd's `key.go`).
+/// Validates a transaction's operations. A nested transaction may only use what its parent leaves of `max_ops`
+/// (`checkTxnRequest` in etcd's `key.go`).
 fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
     let left = max_ops.checked_sub(longest).ok_or(Failure::TooManyOps)?;
@@ -50,7 +50,7 @@ struct BranchWrites {
 }
 
 impl BranchWrites {
-    /// Records puts to `keys`, which may repeat. Fails if a put or delete that was recorded earlier covers one of them.
+    /// Records puts to `keys`. Fails if one of the keys was already put or deleted; duplicates within `keys` are fine.
     fn add_puts(&mut self, keys: Vec<Vec<u8>>) -> Result<(), Failure> {
         let is_deleted = |key: &[u8]| self.deletes.iter().any(|span| span.contains(key));
         if keys.iter().any(|key| self.puts.contains(key) || is_deleted(key)) {
@@ -61,8 +61,8 @@ impl BranchWrites {
     }
 }
 
-/// Returns the writes of `branch`. Fails if it puts a key twice, or both puts and deletes a key. The order of the
-/// checks follows `checkIntervals` in etcd's `key.go`.
+/// Returns the keys that a transaction branch puts and deletes. Fails if the branch puts a key twice, or both puts and
+/// deletes a key. Checks in the same order as `checkIntervals` in etcd's `key.go`.
 fn check_overlaps(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
     let mut writes = BranchWrites::default();
     for op in branch {
@@ -134,7 +134,7 @@ impl Store {
     }
 }
 
-/// Which branch a transaction and each of its nested transactions takes, in execution order. `true` means `success`.
+/// The branch taken by a transaction and by each nested one, in execution order: `true` for the success branch.
 type BranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
@@ -144,8 +144,8 @@ impl WriteTxn<'_> {
         self.execute(request, &mut path)
     }
 
-    /// Evaluates all comparisons and checks everything that can fail, including in nested transactions, before the
-    /// first write (`compareToPath` and `checkTxn` in etcd's `txn.go`).
+    /// Works out which branch the transaction and each nested one will take, and appends the choices to `path`. Reports
+    /// any error now, before the first write (`compareToPath` and `checkTxn` in etcd's `txn.go`).
     fn plan(&self, request: &PbTxnRequest, path: &mut BranchChoices) -> Result<(), Failure> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         path.push_back(succeeded);

@@ -32,7 +32,7 @@ pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Lis
     }
 }
 
-/// Serves a client port until the server starts draining.
+/// Accepts and serves client connections on `listener` until the server begins to shut down.
 pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     let api = GrpcApi::new(Arc::clone(&server));
     let accepting = async {

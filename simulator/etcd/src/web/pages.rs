@@ -27,7 +27,7 @@ pub(super) async fn handle_request<B>(
     route_request(server, request, port, ReadMode::ReadIndex).await
 }
 
-/// Routes an HTTP request. `read` selects how a linearizable read is done, if the endpoint needs one.
+/// Passes an HTTP request to its endpoint. `read` says whether health checks do or skip their linearizable read.
 async fn route_request<B>(
     server: &Arc<Server>,
     request: &Request<B>,
@@ -63,8 +63,8 @@ async fn route_request<B>(
     }
 }
 
-/// Returns the HTTP status that a GET on the metrics port would get now, without sending one. Returns `None` if the
-/// response might have to wait, for example for a linearizable read.
+/// Predicts the HTTP status of a GET for `path` on the metrics port, without network traffic. Returns `None` if the
+/// request might block, for example on a linearizable read.
 pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
     if !server.can_confirm_reads() {
         return None;
@@ -78,7 +78,7 @@ pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<Statu
 #[derive(Clone, Copy)]
 enum ReadMode {
     ReadIndex,
-    /// Skip the read, because it is known to succeed immediately.
+    /// Skip the linearizable read, because the caller has already checked that it would succeed immediately.
     Skipped,
 }
 

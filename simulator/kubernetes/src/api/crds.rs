@@ -1,7 +1,7 @@
-//! Serves the custom kinds that stored CRDs define, and validates their objects. The `kinds::crd` module validates the
-//! CRDs themselves.
+//! Serves custom resources and validates them against their CRD. The CRDs themselves are validated in the `kinds::crd`
+//! module.
 //!
-//! Invariants: serving a kind starts when its CRD's names are accepted, and ends when the CRD is removed.
+//! Invariants: a custom kind is served from when its CRD's names are accepted until the CRD is removed.
 
 mod conditions;
 mod controller;
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// Delay of a create request for a custom resource whose CRD was established less than this duration ago.
+/// For this long after a CRD is established, requests to create its custom resources are delayed by this long.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
@@ -31,7 +31,7 @@ pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
 }
 
 impl ApiServer {
-    /// Serves a newly stored CRD's kind if its names are accepted, and queues the CRD for reconciliation.
+    /// Handles a stored CRD: queues it for reconciliation and, if its names are accepted, starts serving its kind.
     pub(super) fn register_crd(&mut self, now: Timestamp, definition: &Arc<Value>) {
         if ["NamesAccepted", "Established"].iter().any(|kind| definition.condition_is_true(kind)) {
             self.registry.register_crd(definition);
@@ -39,7 +39,7 @@ impl ApiServer {
         self.crd_queue.enqueue(now, definition.name());
     }
 
-    /// Returns when to handle a create request for `r` if its CRD was only just established, or `None` for no delay.
+    /// If the CRD of `r` was only just established, returns the time until which a create request must wait.
     pub(super) fn create_delay_deadline(
         &self,
         arrived: Timestamp,

@@ -12,7 +12,7 @@ use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 /// A custom resource kind with all its served versions.
 pub(crate) struct CustomKind {
     pub(crate) versions: Vec<CustomVersion>,
-    /// Whether the CRD has changed, so stored objects may follow an older schema.
+    /// Whether the CRD has been updated since its creation. If so, stored objects may follow an older schema.
     pub(crate) changed: bool,
     definition: Arc<Value>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct PrinterColumn {
     pub(crate) path: JsonPath,
 }
 
-/// The field paths that back a custom kind's `scale` subresource.
+/// The JSON paths at which a custom resource keeps the replica counts and selector for its `scale` subresource.
 #[derive(Clone, Debug)]
 pub(crate) struct ScalePaths {
     pub(crate) spec: String,
@@ -52,7 +52,7 @@ pub(crate) struct ScalePaths {
 }
 
 impl CustomKind {
-    /// Parses a CRD. Set `changed` if it replaces an earlier CRD for the same kind.
+    /// Builds the kind that `crd` defines. `changed` is `true` if `crd` is an update of an existing CRD.
     pub(crate) fn from_crd(crd: &Arc<Value>, changed: bool) -> Result<Self, SchemaError> {
         let versions = crd["spec"]["versions"].as_array().into_iter().flatten();
         let served = versions.filter(|version| version["served"] == true);
@@ -61,7 +61,7 @@ impl CustomKind {
         Ok(Self { versions: versions?, changed, definition: Arc::clone(crd) })
     }
 
-    /// Whether `definition` has the same spec and accepted names as the CRD currently served.
+    /// Whether this kind was built from a CRD with the same `spec` and `status.acceptedNames` as `definition`.
     pub(crate) fn matches_crd(&self, definition: &Value) -> bool {
         let names = |definition: &Value| definition["status"]["acceptedNames"].clone();
         self.definition["spec"] == definition["spec"]
@@ -109,8 +109,8 @@ impl CustomVersion {
     }
 }
 
-/// Returns the CRD's `deprecationWarning`, or a default that suggests the newest non-deprecated version
-/// (`defaultDeprecationWarning` in `customresource_handler.go`).
+/// Returns the warning for requests to a deprecated CRD version: its `deprecationWarning` or else a default text that
+/// suggests a newer version (`defaultDeprecationWarning` in `customresource_handler.go`).
 fn deprecation_warning(definition: &Value, version: &Value) -> String {
     if let Some(own) = version["deprecationWarning"].as_str() {
         return own.to_owned();

@@ -181,7 +181,7 @@ impl ApiError {
         Self::new(422, "Invalid", message).with_details(details)
     }
 
-    /// Creates a 422 error for a patch whose result is not a valid object of its kind.
+    /// Creates a 422 error for a patch that produces an invalid object. `shown` is the text to quote in the error.
     #[must_use]
     pub fn invalid_patch(shown: &str, why: &str) -> Self {
         let cause = StatusCause::invalid_text("patch", shown, why);

@@ -25,9 +25,9 @@ pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
     Some(sign * (amount.checked_mul(multiplier)? / divisor))
 }
 
-/// Returns a quantity in canonical form: no fraction, and the largest possible suffix of the same family (Kubernetes
-/// API reference, `Quantity`). The amount is rounded up to a multiple of `finest` billionths. Returns `None` if `text`
-/// is not a quantity.
+/// Rewrites a quantity in Kubernetes' canonical form, such as `1536Mi` for `1.5Gi`: a whole number with the largest
+/// possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where possible. Rounds up to a
+/// multiple of `finest` billionths. Returns `None` if `text` is not a quantity.
 pub(super) fn canonicalize(text: &str, finest: i128) -> Option<String> {
     let exact = parse_nanos(text)?;
     let amount = (exact + (finest - 1) * exact.signum()) / finest * finest;
@@ -55,8 +55,8 @@ fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
     }
 }
 
-/// A resource quantity that can be added and subtracted. A sum keeps the suffix family (binary or decimal) of its first
-/// non-zero term.
+/// A parsed Kubernetes resource quantity that supports addition and subtraction. A sum is formatted with binary (`Mi`)
+/// or decimal (`M`) suffixes, like its first non-zero operand.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Amount {
     nanos: i128,
@@ -128,8 +128,8 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides `number` by `factor` as often as it divides evenly, at most `most` times. Returns the quotient and the
-/// number of divisions. For zero the count is 3, the index of the empty suffix in `DECIMAL_SUFFIXES`.
+/// Divides `number` by `factor` while there is no remainder, at most `most` times. Returns the quotient and the
+/// division count. For 0, the count is 3, so that callers pick "no suffix" from `DECIMAL_SUFFIXES`.
 fn divide_out_factor(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);

@@ -1,7 +1,7 @@
-//! [`Resource`] describes an API resource: its names, scope and subresources.
+//! Defines [`Resource`], which describes an API resource: its names, scope and subresources.
 //!
-//! Invariants: two resources with the same `id` are views of the same storage. The built-in resources are defined in
-//! `kinds`.
+//! Invariants: resources with the same `id`, such as two versions of one CRD, serve the same stored objects. The
+//! built-in resources are defined in `kinds`.
 
 use std::{borrow::Cow, fmt};
 

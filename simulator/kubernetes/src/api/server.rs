@@ -50,8 +50,8 @@ impl ApiServer {
         Self::starting_at(seed, Timestamp::UNIX_EPOCH)
     }
 
-    /// Creates the API server of a new cluster whose initial objects are created at `now`. `seed` determines UIDs and
-    /// generated names.
+    /// Creates the API server of a new cluster, and its initial objects with the creation time `now`. `seed` seeds the
+    /// random UIDs and generated names.
     #[must_use]
     pub fn starting_at(seed: u64, now: Timestamp) -> Self {
         let mut server = Self {

@@ -1,7 +1,7 @@
-//! Third-party admission: a service mesh webhook that injects a sidecar, and a policy that rejects pods without an
-//! owner.
+//! Simulates two third-party admission add-ons: a service mesh webhook that injects a sidecar, and a policy that
+//! rejects pods without an owner.
 //!
-//! Invariants: both apply to every create request, including dry runs, and never to existing pods.
+//! Invariants: the add-ons act only when a pod is created, including in dry runs. Existing pods are unaffected.
 
 use serde_json::{Value, json};
 

@@ -65,7 +65,7 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     }
 }
 
-/// Copies the entries of `defaults` that `given` lacks into `given`, and returns their resource names.
+/// Adds default requests or limits to `given` for resources that it lacks. Returns those resources' names.
 fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
     let missing = |name: &&String| given.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();
@@ -129,7 +129,7 @@ pub(crate) fn claim_violations(range: &Value, spec: &Value) -> Vec<String> {
     violations
 }
 
-/// One LimitRange item, with the requests and limits to check against it.
+/// The inputs for checking a set of resource requests and limits against one entry of a LimitRange.
 struct LimitCheck<'a> {
     limit: &'a Value,
     requests: &'a ResourceAmounts,
@@ -151,9 +151,9 @@ impl LimitCheck<'_> {
         }
     }
 
-    /// Checks resource `name` against one LimitRange bound, and returns a message if it fails. `bound` is `"minimum"`
-    /// or `"maximum"`, `enforced` is the bound's value, and `breaks` tests whether an amount violates it. The amount
-    /// that `required` names (`"request"` or `"limit"`) must be set.
+    /// Returns an error message if the resource `name` violates one bound of a LimitRange. `bound` is `"minimum"` or
+    /// `"maximum"`, and `enforced` is its value. `breaks` tells whether an amount is out of bounds. `required` says
+    /// which value must be present: `"request"` or `"limit"`.
     fn bound_violation(
         &self,
         bound: &str,

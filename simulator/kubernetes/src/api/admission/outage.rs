@@ -1,7 +1,7 @@
 //! Simulated outages in which the API server rejects writes from built-in controllers. HTTP clients are not affected.
 //!
-//! Invariants: kubelet updates and events are still accepted; other writes resume only after all overlapping outages
-//! have ended.
+//! Invariants: kubelet updates and events are accepted even during an outage. If outages overlap, other writes stay
+//! blocked until the last outage ends.
 
 use crate::api::{ApiError, ApiResult, ApiServer};
 
@@ -10,7 +10,7 @@ use crate::api::{ApiError, ApiResult, ApiServer};
 pub enum Outage {
     /// The API server's own etcd is not accepting writes.
     Storage,
-    /// A webhook with `failurePolicy: Fail` is down.
+    /// Writes are rejected because an admission webhook with `failurePolicy: Fail` is down.
     Webhook,
 }
 
@@ -40,8 +40,8 @@ impl ApiServer {
         self.outages.retain(|it| *it != outage);
     }
 
-    /// Fails if an outage blocks writes from the component `manager`, and otherwise returns `self`. The kubelet is
-    /// never blocked.
+    /// Returns the server for a write by the component `manager`, or an error during a simulated outage. Outages never
+    /// block the kubelet.
     pub(crate) fn check_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),

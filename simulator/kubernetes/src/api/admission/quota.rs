@@ -1,5 +1,5 @@
-//! The ResourceQuota admission plugin: rejects a write that would exceed a quota, and otherwise adds it to the quota's
-//! usage. The quota controller lowers the usage again after deletions.
+//! The ResourceQuota admission plugin. Rejects a write that would exceed a quota, and otherwise raises the quota's
+//! `status.used`. After deletions, the quota controller lowers that usage again.
 //!
 //! Invariants: a quota is not enforced until its status is populated.
 
@@ -90,8 +90,8 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     Err(format!("failed quota: {name}: must specify {}", parts.join("; ")))
 }
 
-/// Returns `quota` with `increase` added to its usage, or `None` if it limits none of the resources in `increase`.
-/// Fails if the new usage would exceed a limit.
+/// Returns a copy of the ResourceQuota with `increase` added to `status.used`, or `None` if the quota covers none of
+/// those resources. Fails if the new usage would exceed a limit.
 fn add_to_quota_usage(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);

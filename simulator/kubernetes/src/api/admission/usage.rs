@@ -1,6 +1,6 @@
-//! Computes the quota usage of objects and namespaces. Each kind defines what its objects use.
+//! Computes how much ResourceQuota an object or a namespace uses. Each kind supplies the usage of its objects.
 //!
-//! Invariants: a terminated pod counts only towards the object count.
+//! Invariants: a terminated pod uses no CPU or memory quota, but still counts towards the number of objects.
 
 use std::collections::BTreeMap;
 

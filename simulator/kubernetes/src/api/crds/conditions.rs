@@ -13,7 +13,7 @@ use crate::api::{
     metadata::{ensure_object, set_or_remove},
 };
 
-/// Status, reason and message of the `Terminating` condition before a CRD's objects start being deleted.
+/// A CRD's `Terminating` condition (status, reason, message) while its custom resources await deletion.
 pub(super) const DELETION_PENDING: [&str; 3] = [
     "True",
     "InstanceDeletionPending",
@@ -64,8 +64,8 @@ pub(super) fn set_condition(definition: &mut Value, kind: &str, state: [&str; 3]
     }
 }
 
-/// Checks a CRD's names for conflicts within its API group. Returns the CRD with updated status, or `None` if it is
-/// unchanged.
+/// Accepts those of a CRD's names that no other CRD in its API group uses. Returns the CRD with its updated status, or
+/// `None` if the status is unchanged.
 pub(super) fn reconcile_names<'a>(
     definition: &Value,
     group: impl Iterator<Item = &'a Value>,
@@ -117,8 +117,8 @@ impl UsedNames {
         taken
     }
 
-    /// Returns the `current` accepted names, updated with each `desired` name that no other CRD uses. Also returns the
-    /// reason and message of the last conflict, if any.
+    /// Returns a CRD's new `acceptedNames`: each `desired` name if it is free, and otherwise the `current` name. If any
+    /// name is taken, also returns the condition reason and message for the last such conflict.
     fn accept_names(
         &self,
         desired: &Value,

@@ -30,7 +30,7 @@ use crate::{
 /// Interval between checks for remaining objects of a terminating CRD.
 const CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-/// How far [`ApiServer::install_crd`] backdates a CRD, so that requests for its kind are not delayed.
+/// [`ApiServer::install_crd`] makes a CRD look this old, because creates are delayed while their CRD is new.
 const INSTALL_BACKDATE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
@@ -52,7 +52,7 @@ impl ApiServer {
         }
     }
 
-    /// Returns a receiver that holds the time at which the CRD controllers next have work, or `None` if they have none.
+    /// Subscribes to the time at which the CRD controllers next have work. The value is `None` while they are idle.
     #[must_use]
     pub fn due(&self) -> watch::Receiver<Option<Timestamp>> {
         self.crd_queue.next.subscribe()

@@ -16,7 +16,7 @@ pub(crate) struct CrdQueue {
 #[derive(Clone, Copy)]
 pub(super) struct QueuedCrd {
     pub(super) due: Timestamp,
-    /// Deadline for the CRD's remaining objects to be deleted. Set once cleanup has started.
+    /// When to stop waiting for the CRD's custom resources to disappear. `None` until their deletion has started.
     pub(super) deadline: Option<Timestamp>,
 }
 

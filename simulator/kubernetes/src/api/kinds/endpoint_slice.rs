@@ -38,7 +38,7 @@ fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     ]
 }
 
-/// Joins the first three items and counts the rest. Returns `absent` for an empty list.
+/// Formats a list for a table cell, as in `a,b,c + 2 more...`. Returns `absent` if the list is empty.
 pub(super) fn join_truncated(all: &[String], absent: &str) -> String {
     match all.len() {
         0 => absent.to_owned(),

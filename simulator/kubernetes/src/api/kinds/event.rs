@@ -124,7 +124,7 @@ fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
     *fields = renamed;
 }
 
-/// Copies into `event` each field of `shown` that it lacks. Used for fields that Go serializes even when empty.
+/// Adds the fields of `shown` that `event` lacks, to mimic Go, which serializes some fields even when empty.
 fn add_missing_fields(event: &mut Value, shown: &Value) {
     let event = ensure_object(event);
     for (name, value) in shown.as_object().into_iter().flatten() {

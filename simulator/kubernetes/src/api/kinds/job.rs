@@ -1,4 +1,4 @@
-//! The Job kind. Jobs are stored but never run; the kind is served because operators that watch Jobs exit without it.
+//! The Job kind. Jobs are stored but never run. It exists so that operators that watch Jobs do not exit on startup.
 
 use super::{Kind, workload};
 use crate::api::Resource;

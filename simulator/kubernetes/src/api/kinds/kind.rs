@@ -43,21 +43,21 @@ pub(crate) struct Kind {
     pub delete_collection: bool,
     pub undeletable: &'static [&'static str],
     pub deprecation: Option<&'static str>,
-    /// The etcd key prefix that a real server uses, if it is not the plural name.
+    /// The prefix of this kind's keys in a real API server's etcd. Empty if the prefix is just the plural name.
     pub etcd_prefix: &'static str,
-    /// Conversions to and from the stored form, for a kind that serves another kind's objects (`events.k8s.io` Events).
+    /// Set if this kind is only a view of another kind's objects (`events.k8s.io` Events). Converts between the two.
     pub view: Option<ApiConversion>,
 
     /// Validates an object name. Returns the error message if it is invalid.
     pub check_name: fn(&str) -> Option<String>,
     pub default: fn(&mut Value),
-    /// Mutating admission for a new object; may reject it. The fields that it sets have no field manager.
+    /// Mutating admission hook for a new object; may reject it. Its changes are not recorded in `managedFields`.
     pub admit: fn(&mut ApiServer, &mut Value) -> Result<(), ApiError>,
     /// Sets the server-controlled fields of a new object (`PrepareForCreate`).
     pub prepare_create: fn(&mut Value),
-    /// Restores from the live object the fields that an update must not change (`PrepareForUpdate`).
+    /// Hook on update: copies protected fields from the live object into the new one (`PrepareForUpdate`).
     pub prepare_update: fn(&mut Value, &Value),
-    /// Hook that fills in server-set fields on an update, such as a pod's default tolerations.
+    /// Hook that adds server-provided values to an updated object, such as a pod's default tolerations.
     pub complete: fn(&mut Value),
     /// Returns an object's validation errors, without considering its previous state.
     pub validate: fn(&Value) -> Vec<StatusCause>,
@@ -71,19 +71,19 @@ pub(crate) struct Kind {
     /// Returns the warnings to send for an accepted object.
     pub warn: fn(&Value) -> Vec<String>,
 
-    /// Returns the violations of a LimitRange, given the LimitRange and the object's spec.
+    /// Hook that checks an object's spec (second argument) against a LimitRange (first), and lists the violations.
     pub limits: Option<fn(&Value, &Value) -> Vec<String>>,
-    /// Returns an object's ResourceQuota usage.
+    /// Returns the amounts that an object counts against its namespace's ResourceQuotas.
     pub uses: fn(&Value) -> ResourceAmounts,
     /// Whether an update can increase an object's quota usage.
     pub grows: bool,
 
     /// Returns the grace period, in seconds, for deleting an object, given the period that the client requested.
     pub grace: Option<fn(&Value, Option<i64>) -> i64>,
-    /// Hook that marks an object as terminating. If it is `None`, the server instead sets the object's grace period and
-    /// increments its generation.
+    /// Kind-specific hook that runs when an object starts terminating. Without this hook, the server sets the object's
+    /// deletion grace period and increments its generation.
     pub mark: Option<fn(Timestamp, &mut Value)>,
-    /// Whether an object's deletion is blocked even though `metadata.finalizers` is empty.
+    /// Whether something other than `metadata.finalizers` blocks deletion, such as a Namespace's `spec.finalizers`.
     pub is_held: fn(&Value) -> bool,
 
     /// Fields supported by field selectors, in addition to name and namespace.
@@ -96,7 +96,7 @@ pub(crate) struct Kind {
 /// A table column's name and priority. Columns with a priority above 0 appear only in wide output.
 pub(crate) type TableColumn = (&'static str, i64);
 
-/// A subresource's name, its `[group, version, kind]` (empty if the same as the parent object's), and its verbs.
+/// A subresource, as `(name, [group, version, kind], verbs)`. Empty strings mean "same as the parent resource".
 pub(crate) type Subresource = (&'static str, [&'static str; 3], &'static [&'static str]);
 
 /// Conversions between an object's stored form and its form in another API group.
@@ -107,7 +107,7 @@ pub(crate) struct ApiConversion {
 }
 
 impl Kind {
-    /// Default properties and hooks for built-in kinds. All custom kinds use them unchanged.
+    /// Default properties and hooks. Built-in kinds override some of them; kinds defined by CRDs override none.
     pub const DEFAULTS: Self = Self {
         id: "",
         api: ("", "v1"),

@@ -70,7 +70,7 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     ..Kind::DEFAULTS
 });
 
-/// Taints of a not-ready or unreachable node, which pods tolerate for `DEFAULT_TOLERATION_SECONDS` by default.
+/// The taints of a not-ready or unreachable node. Pods get a default toleration of five minutes for each.
 const NODE_FAILURE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const DEFAULT_TOLERATION_SECONDS: i64 = 300;

@@ -109,8 +109,8 @@ fn has_node_ports(spec: &Value) -> bool {
     spec["type"] == "NodePort" || spec["type"] == "LoadBalancer"
 }
 
-/// Removes the fields that a Service's new `type` does not support, unless the update also changed their values
-/// (`dropTypeDependentFields` in the API server).
+/// When an update changes a Service's `type`, removes leftover fields that the new type does not support. Fields that
+/// the update itself changed are kept (`dropTypeDependentFields` in the API server).
 fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
     let loses_balancer = live["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer";
     let loses_node_ports = has_node_ports(live) && !has_node_ports(spec);

@@ -151,8 +151,8 @@ fn validate_status(status: &Value) -> Vec<StatusCause> {
     causes
 }
 
-/// Returns a copy of `spec` whose pod template is ready for validation. The copy has a volume for each PVC template,
-/// and omits `hostname` and `subdomain`, which the controller sets.
+/// Returns a copy of `spec` whose pod template can be validated like a pod. Adds a placeholder volume for each PVC
+/// template. Removes `hostname` and `subdomain`, because the StatefulSet controller overwrites them.
 fn spec_for_template_validation(spec: &Value) -> Value {
     let mut spec = spec.clone();
     let claims: Vec<Value> = array_items(&spec["volumeClaimTemplates"])

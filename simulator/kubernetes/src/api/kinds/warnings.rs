@@ -85,8 +85,8 @@ fn pod_spec_warnings(spec: &Value, at: &str) -> Vec<String> {
     warnings
 }
 
-/// Warns about environment variables that are defined twice, unless the later value extends the earlier one through
-/// `$(NAME)`.
+/// Returns a warning for each environment variable that is defined twice. A second definition that builds on the first,
+/// such as `PATH=$(PATH):/bin`, gets no warning.
 fn duplicate_env_warnings(container: &Value, at: &str) -> Vec<String> {
     let mut known = Vec::new();
     let mut warnings = Vec::new();

@@ -33,8 +33,8 @@ impl ObjectChange {
 }
 
 impl ApiServer {
-    /// Returns the changes after `revision`. If that revision is compacted, returns every existing object as if it had
-    /// just been created.
+    /// Returns all object changes after `revision`. If that history has been compacted, returns a creation for every
+    /// existing object instead, like a relist.
     #[must_use]
     pub fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
         if let Some(changes) = self.store.changes_since(revision) {

@@ -15,7 +15,7 @@ use crate::api::{
 };
 
 impl ApiServer {
-    /// Decodes `object` in place and returns the warnings for the client.
+    /// Checks `object` against its type and removes unknown fields. Returns warnings for unknown and duplicate fields.
     pub(crate) fn decode(
         &self,
         writer: &WriteContext,

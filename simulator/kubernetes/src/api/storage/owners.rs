@@ -1,4 +1,4 @@
-//! Removes duplicate owner references. References that differ in any field are all kept.
+//! Removes duplicate owner references. Two references are duplicates only if all their fields are equal.
 
 use serde_json::Value;
 

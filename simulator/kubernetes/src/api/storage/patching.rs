@@ -1,6 +1,6 @@
-//! Applies patches and updates `managedFields` through the `schema` module, and converts its errors to API errors.
+//! Applies patches and updates `managedFields`. The `schema` module does the work; this one adds API errors.
 //!
-//! Invariants: the live object is not modified. The patched copy goes through a normal update.
+//! Invariants: a patch is applied to a copy of the live object, and the copy is then stored like any other update.
 
 use serde_json::{Value, json};
 

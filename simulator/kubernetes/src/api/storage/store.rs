@@ -65,7 +65,7 @@ pub struct ChurnCount {
     pub deleted: u64,
 }
 
-/// The Event resource, whose objects expire and are excluded from the watch cache and the churn counts.
+/// Storage key of Events. Unlike other objects, Events expire, and have no watch cache or create/delete counts.
 const EVENTS_RESOURCE: &str = "events";
 
 /// All API objects at the current revision, and their recent history.

@@ -12,8 +12,8 @@ use crate::api::{
 
 const TOKEN_MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Adds the token volume and mounts it in every container that has no mount at the token path. If all have one, no
-/// volume is added.
+/// Mounts a service account token volume in every container that has nothing mounted at the token path yet. Adds the
+/// volume to the pod only if some container needs it.
 pub(super) fn mount_token_volume(spec: &mut Map<String, Value>, rng: &mut SmallRng) {
     let name = names::generate_name("kube-api-access-", rng);
     let mut mounted = false;

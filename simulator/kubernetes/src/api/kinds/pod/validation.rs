@@ -243,7 +243,7 @@ fn immutable_spec_error(pod: &Value, live: &Value) -> StatusCause {
     StatusCause::forbidden("spec", IMMUTABLE_SPEC_MESSAGE)
 }
 
-/// Returns the new spec with its mutable fields reset to the live pod's values, for comparison with the live spec.
+/// Returns `pod`'s spec with allowed edits reverted to `live`'s values. Any remaining difference is forbidden.
 fn reset_mutable_fields(pod: &Value, live: &Value) -> Value {
     let mut spec = pod["spec"].clone();
     for list in ["containers", "initContainers"] {
