@@ -15,7 +15,7 @@ pub(crate) struct FailureGroup<'a> {
     pub example: &'a FuzzFailure,
 }
 
-/// The cause of a saved scenario that is marked `known to fail`.
+/// A known bug: the failure cause of a scenario file marked `known to fail`, and the fuzzing seeds that also hit it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownCause {
     pub cause: Cause,
@@ -48,7 +48,7 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
     groups.into_values().collect()
 }
 
-/// Returns the sort key for choosing a group's example: already shrunk or saved failures first, then the shortest.
+/// Ranks failures for use as their group's example: shrunk or previously saved ones first, then by fewest lines.
 fn example_sort_key(found: &FuzzFailure) -> (bool, usize, u64) {
     (!found.is_saved && found.tried == 0, found.lines, found.attempt.seed)
 }

@@ -80,11 +80,11 @@ pub struct Attempt {
     pub lost: bool,
     /// The position in the scenario of the first invariant violation.
     pub broken: Option<truncate::ScenarioPosition>,
-    /// The key by which campaigns group the run if it failed.
+    /// A classification of the failure, if the run failed. Fuzzing reports group failures with the same cause.
     pub cause: Cause,
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub coverage: Coverage,
-    /// How many of the scenario's faults took effect.
+    /// How many of the scenario's faults were injected, were missed, or were not yet due.
     pub landings: FaultCounts,
 }
 

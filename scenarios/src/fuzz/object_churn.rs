@@ -1,7 +1,7 @@
 //! Detects extra creations and deletions of Kubernetes objects by comparing a run with a fault-free baseline.
 //!
-//! Generated IDs in object names are masked. In Sieve (OSDI 2022), 17 of 46 bugs reached the correct end state and
-//! showed only in these counts.
+//! A correct end state can hide such bugs: the Sieve paper (OSDI 2022) found 17 of its 46 bugs only through these
+//! counts. Generated IDs in object names are ignored.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +21,8 @@ type ChurnCounts = BTreeMap<String, ChurnCount>;
 
 /// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.
 ///
-/// An object is reported only if the total for its kind is also higher. The leader differs between runs, so a fault
-/// that targets the leader can move the same creations and deletions to another object.
+/// An object is reported only if the total for its Kubernetes kind rose too. Otherwise the same work may just have
+/// happened to a different object, for example because another member was the leader.
 #[must_use]
 pub fn churn_above_baseline(
     baseline: &BTreeMap<String, ChurnCount>,
@@ -65,7 +65,7 @@ fn kind_of(object: &str) -> &str {
     object.split(' ').next().unwrap_or_default()
 }
 
-/// Sums the counts of objects that `name` maps to the same key. Objects that it maps to `None` are dropped.
+/// Groups the objects by `name(object)` and sums each group's counts. Skips objects for which `name` returns `None`.
 fn sum_by_key(churn: &ChurnCounts, name: impl Fn(&str) -> Option<String>) -> ChurnCounts {
     let mut sums = ChurnCounts::new();
     for (object, churn) in churn {

@@ -1,7 +1,7 @@
 //! Shrinks a failing scenario by removing and simplifying its steps and instructions.
 //!
-//! Invariants: the result fails in the same way as the input, is no larger, survives printing and parsing, and can be
-//! passed by a correct operator.
+//! The result fails in the same way as the input and is no larger. It can be saved to a file and parsed back unchanged,
+//! and a correct operator can still pass it.
 
 use std::ops::Range;
 
@@ -52,8 +52,8 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Makes `candidate` the best scenario if it is valid, passable by a correct operator, and still fails. Returns
-    /// whether it did.
+    /// Runs `candidate` and, if it still fails, keeps it as the smallest scenario and returns `true`. Skips a candidate
+    /// that is invalid or that even a correct operator would fail.
     fn try_candidate(&mut self, candidate: Scenario) -> bool {
         if candidate == self.best || self.tried >= self.budget {
             return false;
@@ -97,15 +97,15 @@ impl Shrinker<'_> {
         });
     }
 
-    /// Tries to remove whole steps, last first, so that the steps after the failure are removed early.
+    /// Tries to remove each step. Starts with the last, because steps after the failure are the easiest to remove.
     fn remove_steps(&mut self) {
         for index in (0..self.best.steps.len()).rev() {
             self.try_edit(|scenario| drop(scenario.steps.remove(index)));
         }
     }
 
-    /// Tries to remove instructions from the end, in chunks of a half, a quarter, and so on down to one. Most
-    /// instructions are unrelated to the failure, and each run can be slow.
+    /// Tries to remove blocks of instructions, last block first. Blocks start at half the scenario and are halved down
+    /// to one instruction, because most instructions are irrelevant and each attempt can be slow.
     fn remove_instructions(&mut self) {
         let mut width = instruction_count(&self.best).div_ceil(2);
         while width > 0 {
@@ -148,8 +148,8 @@ impl Shrinker<'_> {
     }
 }
 
-/// Replaces all steps before `step` with a single step that creates the cluster with the size and version that it had
-/// after those steps. Removes later instructions that become invalid.
+/// Replaces all steps before index `step` with one step that directly creates the cluster at the size and version that
+/// those steps led to. Removes any later instructions that become invalid.
 fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
     let initial_state =
         |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
@@ -180,8 +180,8 @@ fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
     remove_where(scenario, |_| indexes.next().is_some_and(|index| range.contains(&index)));
 }
 
-/// Sets the initial cluster size, and updates the expected member counts up to the first action that resizes or deletes
-/// the cluster.
+/// Sets the cluster's initial size. Also updates the member count in each expectation that comes before the first
+/// resize or deletion of the cluster.
 fn set_initial_size(scenario: &mut Scenario, size: u32) {
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {

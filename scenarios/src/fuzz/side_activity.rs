@@ -1,7 +1,7 @@
-//! Inserts concurrent activities into the steps of a generated scenario, such as a second cluster, a quota, an EtcdUser
-//! or restore drills.
+//! Adds background activity to the steps of a generated scenario: for example a second cluster, a ResourceQuota, an
+//! EtcdUser or restore tests (drills).
 //!
-//! Invariants: the inserted expectations come after `heal everything`. If no step fits, the scenario is unchanged.
+//! An activity's result is checked only after the step's faults are healed. If no step is suitable, nothing is added.
 
 use chaos::Span;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
@@ -44,8 +44,8 @@ const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 /// Milliseconds allowed for a drill to pass. The kubelet's crash back-off can delay a pod by up to five minutes.
 const DRILL_TIMEOUT_MS: u64 = 600_000;
 
-/// Picks a random step, other than the first and the last, that satisfies `fits` and contains `heal everything`.
-/// Returns the step and the index of that instruction.
+/// Picks a random step that has a `heal everything` instruction and satisfies `fits`, excluding the first and last
+/// steps. Returns the step and the index of `heal everything` in it.
 fn pick_step_with_faults<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
@@ -110,8 +110,8 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
     step.instructions.insert(at, first.once());
 }
 
-/// Adds a ResourceQuota or LimitRange that rejects new PVCs or pods until a step's faults are healed. Meanwhile the
-/// operator must not take down a serving member that it cannot replace.
+/// Adds to a random step a ResourceQuota or LimitRange that blocks new PVCs or pods until the step's faults are healed.
+/// This tests that the operator does not take down a working member that it cannot replace.
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.once());
@@ -144,8 +144,8 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the last `wait` before index `healed`. New user actions go before that wait, so that the status
-/// is up to date when the expectations are checked.
+/// Returns the index of the step's last `wait` before its `heal everything` at index `healed`. Actions inserted before
+/// that wait leave the operator time to update the status before expectations are checked.
 fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
     step.instructions[..healed]
         .iter()
@@ -187,8 +187,8 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with([Value::Number(2)]));
 }
 
-/// Inserts `expect` for `count` members of the second cluster, and returns the index of `heal everything`. It goes
-/// right after the heal, because later expectations may require that the operator is idle.
+/// Inserts an expectation that the second cluster has `count` members, right after the step's `heal everything`. Later
+/// expectations may need an idle operator, so this one comes first. Returns the index of `heal everything`.
 fn expect_second_cluster(step: &mut Step, count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;

@@ -1,6 +1,6 @@
-//! The coverage targets of a campaign. A *situation* is a fault kind combined with a cluster state or an operator call.
+//! Lists what fuzzing should cover: *situations*, which pair a fault kind with a cluster state or an operator call.
 //!
-//! Invariant: the names match the keys under which runs count situations.
+//! The names returned here must match the names under which the runner counts the situations that occurred.
 
 use std::collections::BTreeSet;
 
@@ -26,8 +26,8 @@ pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-/// Whether `fault` in the cluster state `circumstance` is a coverage target. A fault that targets a member needs an
-/// existing cluster. A fault that waits for an operator call is counted per call, not per cluster state.
+/// Whether fuzzing is expected to inject `fault` while the cluster is in state `circumstance`. False for a member fault
+/// when no cluster exists, and for a fault triggered by an operator call, whose coverage is tracked per call.
 fn is_coverage_target(fault: &Fault, circumstance: FaultCircumstance) -> bool {
     let is_hit = fault.target().is_none() || circumstance != FaultCircumstance::NoCluster;
     is_hit && fault.trigger_call().is_none()

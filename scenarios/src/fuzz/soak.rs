@@ -1,7 +1,7 @@
-//! Generates the episodes of a soak run. Each episode changes the cluster under faults, heals them, and checks that all
-//! writes are readable.
+//! Generates the steps (*episodes*) of a long-running soak test. Each episode changes the cluster while injecting
+//! faults, heals the faults, and checks that all writes are readable.
 //!
-//! Invariant: a seed always gives the same episodes. The subset of fault kinds is redrawn after each episode.
+//! A seed always gives the same episodes. Each episode uses a new random subset of the fault kinds.
 
 use chaos::faults::Fault;
 use rand::Rng;
@@ -25,7 +25,7 @@ pub struct GeneratedEpisodes {
     pub volumes_grow: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     pub upgrades: Vec<EtcdVersion>,
-    /// Whether some episodes fill the database up to its quota.
+    /// Whether the soak run includes steps that fill the etcd database up to its quota.
     pub fills_up: bool,
     /// Whether some episodes enable continuous backup and perform a point-in-time recovery.
     pub goes_back: bool,

@@ -64,7 +64,7 @@ impl CampaignStats {
         self.failed.saturating_sub(self.known)
     }
 
-    /// Returns the coverage targets that were reached fewer than `times` times.
+    /// Returns the combinations of fault and cluster state (or operator call) tested fewer than `times` times.
     #[must_use]
     pub fn missing_targets(&self, times: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);

@@ -1,7 +1,7 @@
-//! Scenario themes: the operator feature that each generated scenario exercises besides its random changes and faults.
+//! Themes. Besides random changes and faults, each generated scenario tests one operator feature: its theme.
 //!
-//! Invariant: each round of [`THEME_COUNT`] consecutive seeds uses every theme once, in shuffled order. Independent
-//! draws would sometimes skip a theme for a hundred scenarios.
+//! Each block of [`THEME_COUNT`] consecutive seeds uses every theme once, in shuffled order. Picking themes
+//! independently would sometimes leave a theme untested for a hundred scenarios.
 
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
@@ -9,15 +9,15 @@ use simulator::determinism::Seed;
 use super::{generator::ScenarioGenerator, side_activity::SideActivity};
 use crate::scenario::{Step, VolumeRetention};
 
-/// The feature that a generated scenario focuses on: its extra steps and its requirements on the cluster.
+/// The operator feature that a generated scenario focuses on: the steps that test it and the cluster it needs.
 pub(super) struct Theme {
     /// Generates the steps that precede the random changes.
     pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// Generates the theme's step after the random changes. Returns `None` if it is impossible in the cluster's state.
+    /// Generates the step that follows the random changes, or `None` if the cluster's state does not allow that step.
     pub middle: fn(&mut ScenarioGenerator) -> Option<Step>,
-    /// Generates the final steps, which follow the optional in-place restore.
+    /// Generates the scenario's last steps. If the scenario restores a backup in place, they come after the restore.
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// An activity that overlaps a randomly generated step. Only themes without a step of their own have one.
+    /// Adds background activity, such as a TLS change, to a random step. Only for themes with no `middle` step.
     pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
@@ -37,7 +37,7 @@ pub(super) struct Theme {
     pub may_be_filled: bool,
     /// Whether the scenario restores a backup, which needs volumes that every node can mount.
     pub restores: bool,
-    /// Whether a majority loses its data. There is then no client traffic, because acknowledged writes may be lost.
+    /// Whether the scenario destroys most members' data. It then runs no clients, as acknowledged writes may be lost.
     pub loses_quorum: bool,
     /// Whether the scenario contains waits of several minutes, during which heavy client traffic is slow to simulate.
     pub waits_long: bool,
@@ -174,8 +174,8 @@ impl Theme {
     }
 }
 
-/// Returns the index into `THEMES` for `seed`. Each round of seeds uses the themes in a new order; with a fixed order,
-/// a shard would always get the same few themes.
+/// Returns the index into `THEMES` for `seed`. The order is reshuffled for each block of [`THEME_COUNT`] seeds.
+/// Otherwise a shard, which runs every nth seed, would always get the same few themes.
 pub(super) fn theme_index(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);

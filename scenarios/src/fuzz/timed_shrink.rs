@@ -28,7 +28,7 @@ pub struct ShrinkLimits {
 #[derive(Clone, Debug)]
 pub struct SmallestFailure {
     pub scenario: Scenario,
-    /// The result of running `scenario`; `None` if no smaller scenario failed.
+    /// The result of running the shrunk `scenario`, or `None` if shrinking found nothing smaller that fails.
     pub answer: Option<TaskResult>,
     /// The number of candidate scenarios that were run.
     pub tried: u32,

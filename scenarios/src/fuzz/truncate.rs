@@ -31,8 +31,8 @@ impl ScenarioPosition {
     }
 }
 
-/// Returns copies of `scenario` that end just after the violation at `at`, shortest first. Each copy replaces a
-/// different wait or expectation of the failing step, and all that follows it, with one final wait.
+/// Returns shortened copies of `scenario`, shortest first. Each is cut off at a different wait or expectation in the
+/// failing step, and ends with a wait that lasts until just after the violation at `at`.
 pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
     let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();

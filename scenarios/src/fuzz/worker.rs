@@ -26,7 +26,7 @@ pub struct Task {
     pub scenario: Option<String>,
     /// Whether the scenario is a failure saved by an earlier campaign.
     pub is_remembered: bool,
-    /// Echoed in the result, to distinguish tasks with the same seed.
+    /// A number chosen by the caller and copied into the result, to tell apart tasks that have the same seed.
     #[serde(default)]
     pub tag: usize,
 }
@@ -44,7 +44,7 @@ pub struct TaskResult {
     pub attempt: Attempt,
     /// The HTML report with the run's timeline, if the run failed and reports are enabled.
     pub page: Option<String>,
-    /// Copied from [`Task::is_remembered`].
+    /// Whether the scenario that ran is a failure saved by an earlier fuzzing campaign.
     pub is_remembered: bool,
     pub tag: usize,
     /// The CPU time that the worker spent on the task; 0 if the worker hung or died.

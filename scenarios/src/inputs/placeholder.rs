@@ -1,4 +1,4 @@
-//! Placeholders such as `${clusterID}`: values that a user looks up before typing a command.
+//! Placeholders in scenario lines, such as `${clusterID}`. They stand for values that are known only at run time.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -6,7 +6,7 @@ const PLACEHOLDER_PREFIX: &str = "${";
 
 pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 
-/// The text that replaces a placeholder that has no value. The operator must reject the resulting request.
+/// Substituted for a placeholder whose value is unknown. It is invalid on purpose, so the operator must reject it.
 const MISSING_VALUE: &str = "none";
 
 #[derive(Clone, Debug, Default)]
@@ -73,7 +73,7 @@ pub(crate) fn check(text: &str) -> Result<(), UnknownPlaceholder> {
     PlaceholderValues::default().expand(text).map(drop)
 }
 
-/// Whether `text` could be an expansion of `template`. Only the part before the first placeholder is compared.
+/// Whether `text` could be `template` with its placeholders filled in. Compares only up to the first placeholder.
 pub(crate) fn matches_template(template: &str, text: &str) -> bool {
     template
         .split_once(PLACEHOLDER_PREFIX)

@@ -24,7 +24,7 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, Annotation>,
     pub(crate) actions: Vec<ExternalAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// Maps each prerequisite in `Field::prepare` to scenario lines. Any one of these lines creates it.
+    /// For each object name used in `Field::prepare`, alternative scenario lines that each create that object.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
@@ -49,13 +49,13 @@ pub(crate) struct Field {
     pub(crate) when: InputTiming,
     /// Whether the generator must never remove the field.
     pub(crate) required: bool,
-    /// Whether the field can be set only at the same time as its parent, and never changed or removed afterwards.
+    /// Whether the field is immutable: it can be set only when its parent field is first set, and never changed.
     pub(crate) permanent: bool,
-    /// Whether editing the field may leave all Kubernetes objects unchanged, as editing a backup schedule does.
+    /// Whether an edit of this field may have no immediate effect on any Kubernetes object, e.g. a backup schedule.
     pub(crate) latent: bool,
-    /// Whether the operator copies this Kubernetes type unchanged, so that the table need not list its subfields.
+    /// Whether the operator passes the value to Kubernetes unchanged, so that its subfields need no table entries.
     pub(crate) opaque: bool,
-    /// Whether every valid value tolerates the taint on dedicated nodes.
+    /// Whether setting this field to any of its valid values gives the pods a toleration for tainted nodes.
     pub(crate) tolerates: bool,
     /// Whether this setting selects a backup store that the simulator does not provide.
     pub(crate) unreachable: bool,
@@ -65,7 +65,7 @@ pub(crate) struct Field {
 const DEFAULT_FIELD_PROBABILITY: f64 = 0.05;
 
 impl Field {
-    /// Returns the probability that a generated scenario uses this field. The default is 0 if it has no valid values.
+    /// Returns the probability that a generated scenario uses this field. Defaults to 0 if `valid` is empty.
     pub(crate) fn probability(&self) -> f64 {
         self.odds.unwrap_or(if self.valid.is_empty() { 0.0 } else { DEFAULT_FIELD_PROBABILITY })
     }
@@ -111,7 +111,7 @@ pub(crate) struct ExternalAction {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioPrefix {
-    /// The planner rule or action that these lines trigger in the default environment.
+    /// The name of the operator's planner rule or action that `lines` should trigger. A test checks that they do.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
     /// A merge patch for the spec that the cluster is created with.

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{Field, InputTable, placeholder};
 
-/// The validity of a spec according to `table.yaml`. The worst result of any field applies to the whole spec.
+/// Whether a spec is valid according to `table.yaml`. The variants go from best to worst, and the worst field decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Validity {
     /// Every value is listed as valid, and every rule between fields holds.

@@ -20,8 +20,8 @@ pub(crate) enum Advice {
     Delete(Vec<(String, String)>),
 }
 
-/// Returns the commands that a cluster's conditions recommend. If a message offers several annotations, only the first
-/// is used.
+/// Returns the kubectl commands that the cluster's condition messages recommend. If one message offers a choice of
+/// `kubectl annotate` commands, returns only the first.
 pub(crate) fn recommended_commands(resource: &ObservedCluster) -> impl Iterator<Item = Advice> {
     // A message may quote the user's own annotation, which is not a recommendation.
     let is_quoted = |command: &&str| resource.annotations.values().any(|it| it.contains(command));
@@ -35,7 +35,7 @@ pub(crate) fn recommended_commands(resource: &ObservedCluster) -> impl Iterator<
     })
 }
 
-/// Whether a condition of `resource` recommends restoring the database file of `member` from the PVC of `pod`.
+/// Whether a status condition advises restoring from the database of member ID `member` on the PVC of `pod`.
 pub(crate) fn recommends_database_restore(
     resource: &ObservedCluster,
     pod: &str,

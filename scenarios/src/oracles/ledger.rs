@@ -23,7 +23,7 @@ struct Write {
     revision: Option<i64>,
 }
 
-/// A rollback of the cluster to a state that lacks some acknowledged writes.
+/// One detected loss of acknowledged writes: the cluster went back to an earlier state that lacks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WriteLoss {
     /// When the client detected the loss.
@@ -43,7 +43,7 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Records a write that is about to be sent. Returns the value to compare with and the value to write.
+    /// Records a compare-and-swap that is about to be sent. Returns `(expected value, new value)`.
     pub(crate) fn record_send(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
         self.writes.push(Write { parent: self.head, sent: now, revision: None });
         (self.head, self.writes.len() - 1)
@@ -55,8 +55,8 @@ impl Ledger {
         self.last_acknowledged = self.acknowledged_write(id);
     }
 
-    /// Records that a compare-and-swap failed because the key held `found`. Acknowledged writes that are neither
-    /// `found` nor its ancestors are recorded as lost.
+    /// Records that a compare-and-swap failed because the key held `found`. Any acknowledged write that is not in the
+    /// chain of writes leading to `found` is recorded as lost.
     pub(crate) fn record_mismatch(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(found).collect();

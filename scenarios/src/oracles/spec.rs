@@ -11,7 +11,7 @@ use crate::inputs::{TABLE, Validity};
 pub(crate) const VALID_SPEC_IS_ACCEPTED: &str = "a valid spec is never rejected";
 const UPGRADE_WAITS_FOR_WINDOW: &str = "an upgrade waits for the maintenance window";
 
-/// Condition reasons that reject a spec regardless of the cluster's state.
+/// The `reason` values of status conditions by which the operator reports that a spec is invalid in itself.
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
 /// How long after a spec edit a rejection in the status may still refer to the previous spec.
@@ -44,10 +44,10 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The rejected `metadata.generation`, and when the rejection was first seen with no fault active. The time is
-    /// cleared once the spec has been checked against `table.yaml`, so that it is checked only once.
+    /// `(generation, since)`: the spec generation that the operator rejects, and since when, while no fault is active.
+    /// `since` becomes `None` once the rejection has been checked against `table.yaml`, to avoid checking it again.
     rejected: Option<(i64, Option<Duration>)>,
-    /// The cluster's UID, and the etcd version that its members must keep until maintenance is approved.
+    /// `(cluster UID, etcd version)`: members must stay on this version until the user approves maintenance.
     frozen_version: Option<(String, String)>,
     /// Whether a fault installed an older CRD, which prunes spec fields. The operator then reports `InvalidSpec`.
     was_pruned: bool,
@@ -62,8 +62,8 @@ impl SpecOracle {
         self.was_pruned
     }
 
-    /// Returns a violation if the operator rejects a valid spec or upgrades without approval. `cluster` is the
-    /// EtcdCluster as JSON.
+    /// Returns a violation if the operator rejects a valid spec, or upgrades etcd while maintenance still awaits the
+    /// user's approval. `cluster` is the EtcdCluster as JSON.
     pub(crate) fn check(
         &mut self,
         observed: &Observation,

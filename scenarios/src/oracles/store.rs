@@ -11,11 +11,11 @@ use super::durability::DataLineage;
 pub(crate) struct StoredRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
     pub(crate) restorable: i64,
-    /// The highest revision in any manifest or log file. It exceeds `restorable` when an object is missing.
+    /// The highest revision in any manifest or log file. It is above `restorable` if a missing file leaves a gap.
     pub(crate) highest: i64,
 }
 
-/// Returns the revisions that `objects` hold for `lineage`, or `None` if there is no complete snapshot.
+/// Returns the revisions of `lineage` in a backup store's files (`objects`), or `None` without a complete snapshot.
 pub(crate) fn stored_revisions(
     objects: &[(String, Bytes)],
     lineage: &DataLineage,
@@ -40,8 +40,8 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether a backup manifest belongs to `lineage`. Compares the manifest's `history` field with `history`. Older
-/// operator builds wrote that field only with continuous backup, so the fallback is the cluster UID and backup time.
+/// Whether a backup manifest describes a backup of `lineage`, that is, its `history` field equals `history`. Manifests
+/// from older operator builds may lack that field. They are matched by cluster UID and backup time instead.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;

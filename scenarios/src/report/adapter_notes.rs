@@ -9,7 +9,7 @@ use super::CheckCategory;
 pub struct AdapterNotes {
     /// Scenario lines that were skipped because the operator does not support them.
     pub left_out: Vec<String>,
-    /// Behaviour that this project forbids its own operator, such as write hot loops. It does not affect the score.
+    /// Findings that do not affect the score but would fail this project's own operator, such as a write hot loop.
     pub unscored: Vec<String>,
     /// A feature that the simulator does not model and that may have caused the failure.
     pub not_modelled: Option<String>,

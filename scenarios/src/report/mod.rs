@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// Time after an invariant violation that is still run or drawn, to capture the rest of the failure. Applies to fuzzing
-/// runs, truncated scenarios and failure diagrams.
+/// How long after an invariant violation a fuzzing run, a truncated scenario or a failure diagram continues, so that
+/// the violation's immediate effects are captured too.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,9 +134,9 @@ pub struct Report {
     pub remarks: Option<AdapterNotes>,
     /// Scheduled faults that never triggered.
     pub never_came: Vec<String>,
-    /// Faults that had no checked effect, each with the reason. Includes the faults that never triggered.
+    /// Faults that this run did not really test, for example because they never fired, each with the reason.
     pub untested: Vec<UntestedFault>,
-    /// Duration on the world's clock, which is virtual in simulation.
+    /// How long the run took: simulated time, or real time on a real cluster.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
@@ -154,8 +154,8 @@ impl Report {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
-    /// Applies the scenario's `known to fail` marker: a failure is excused, and an unexpected pass fails. An undecided
-    /// run stays undecided.
+    /// Adjusts the verdict of a scenario that is marked `known to fail`. A failure is recorded as expected, and a pass
+    /// becomes a failure. An undecided verdict is unchanged.
     #[must_use]
     pub fn with_known_failure(mut self, known: Option<&str>) -> Self {
         let Some(known) = known else { return self };
@@ -195,7 +195,7 @@ impl Report {
     }
 }
 
-/// Formats each violated invariant once, with its count, followed by the status lines in `said`.
+/// Returns the lines that explain a failure: each violated invariant with its count, then the status lines `said`.
 #[must_use]
 pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
@@ -217,7 +217,7 @@ pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String>
     lines
 }
 
-/// Deterministic measures of a simulation's work: identical for the same build and seed.
+/// How much work the simulator did for a run. Unlike CPU time, it is identical for the same build and seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct SimulationCost {
     pub polls: u64,
@@ -231,7 +231,7 @@ pub struct StepReport {
     /// Start time, relative to the start of the run.
     #[serde(rename = "began_ms", serialize_with = "serialize_millis")]
     pub began: Duration,
-    /// Duration on the world's clock, which is virtual in simulation.
+    /// How long the step took: simulated time, or real time on a real cluster.
     #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]

@@ -12,7 +12,7 @@ use crate::report::{AdapterNotes, CheckCategory, Verdict};
 /// matches for kind" when the API server does not serve a kind.
 const NOT_MODELLED_MARKERS: [&str; 2] = ["not modelled", "no matches for kind"];
 
-/// Size of the operator log excerpt in a failure report: lines, and characters per line.
+/// The maximum `(lines, characters per line)` of the operator's log to quote in a failure report.
 const LOG_EXCERPT_LIMITS: (usize, usize) = (3, 500);
 
 #[derive(Default)]
@@ -25,8 +25,8 @@ pub(super) struct AdapterFindings {
 }
 
 impl ScenarioRun<'_> {
-    /// Fails the run after an operator exit. The exit of a separate operator process is tolerated while a fault affects
-    /// it, because most operators exit when they lose their Lease or the API server.
+    /// Handles an exit of the operator, normally by failing the run. An operator that runs as an external program may
+    /// exit during a fault that affects it, because most operators exit when they lose their Lease or the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
             let category = Some(CheckCategory::GetsThere);
@@ -103,7 +103,7 @@ impl ScenarioRun<'_> {
         })
     }
 
-    /// Searches warning events, pod statuses and the trace for a message that reveals a simulator limitation.
+    /// Returns an error message, if any, showing that the operator used a feature that the simulator lacks.
     async fn find_simulator_limitation(&self) -> Option<String> {
         let kubernetes = self.user.world.kubernetes()?;
         let trace = kubernetes.trace().since(0).into_iter().map(|line| line.what);

@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Fails with a safety verdict if `wrong` holds a description of how the data differs from `expectation`.
+/// Fails the run as a safety violation if `wrong` is `Some`. `wrong` says how the data differs from `expectation`.
 pub(super) fn fail_on_mismatch(expectation: &Expectation, wrong: Option<String>) -> StepResult {
     wrong.map_or(Ok(()), |what| {
         let reason = format!("`{expectation}` does not hold: {what}");

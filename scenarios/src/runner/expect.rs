@@ -15,15 +15,15 @@ use crate::{
 /// Time the operator has to update the status and delete unneeded objects before it must be idle.
 const CLEANUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Time after a fault ends in which the operator's watches may still reconnect and cause status writes.
+/// How long after a fault the operator's watches may still be reconnecting, so that it need not be idle yet.
 const WATCH_RECONNECT_PERIOD: Duration = Duration::from_secs(15);
 
 /// Time after a fault ends in which a leader that was isolated may still step down and cause an election. etcd checks
 /// its quorum once per election timeout (1 s by default).
 const REELECTION_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// Time after a member fault ends in which the status may still show the member as not ready, because a health check
-/// was already in flight.
+/// How long the status may still show a member as not ready after a fault on that member ends. A health check that
+/// began during the fault can finish after it.
 const STALE_STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// Interval between observations of a cluster that must stay stable. A disruption between two observations is still
@@ -93,8 +93,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Fails if an invariant was violated. If the current client history shows a violation, waits for in-flight
-    /// requests to end and checks again, because a read may have seen a write that is not in the history yet.
+    /// Fails if an invariant was violated. A violation in the client history may be false: a read can see a write that
+    /// is still in flight and so not recorded yet. In that case, waits for such writes and checks again.
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
@@ -151,7 +151,7 @@ impl ScenarioRun<'_> {
         self.poll_until_met(expectation, within, lacks).await
     }
 
-    /// Polls `lacks`, which describes what is still missing, until it returns `None`. Fails after `within`.
+    /// Polls until `expectation` is met, or fails after `within`. `lacks` returns what is missing, or `None` once met.
     pub(super) async fn poll_until_met(
         &mut self,
         expectation: &Expectation,
@@ -167,7 +167,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Waits for one poll interval, or fails with `missing` if the deadline has passed.
+    /// Waits until the next poll of `expectation`. After `deadline`, fails instead, with `missing` as the reason.
     async fn wait_for_next_poll(
         &mut self,
         expectation: &Expectation,
@@ -182,8 +182,8 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits until any leader election caused by the last fault is over. The cluster must stay converged meanwhile,
-    /// unless the fault's effects are still visible: members that disagree, or a status with an outdated ready count.
+    /// Waits out the period in which the last fault may still cause a leader election. Fails if the cluster is not
+    /// converged during that time, unless the fault explains it: members disagree, or the ready count is outdated.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,

@@ -50,8 +50,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Sleeps until the next observation or fault event, for at most `limit`, then starts and ends the faults that are
-    /// due.
+    /// Sleeps until it is time to observe the cluster or to start or end a fault, but at most for `limit`. Then starts
+    /// and ends the faults that are due.
     pub(super) async fn advance_time(&mut self, limit: Duration) -> StepResult {
         self.advance_time_with_interval(limit, OBSERVE_INTERVAL).await
     }
@@ -80,7 +80,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Moves link faults to recreated pods, so that the operator cannot escape a broken link by replacing a pod.
+    /// Reapplies a network fault between two pods if either pod is replaced, so the operator cannot escape the fault.
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_links(observed) {
@@ -219,7 +219,7 @@ impl ScenarioRun<'_> {
         Ok(victims)
     }
 
-    /// Counts the fault by kind and cluster state, and emits its marker.
+    /// Counts the injection for fuzzing coverage, and emits an event that marks it in the run's diagram.
     fn record_fault(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
         let circumstance = FaultCircumstance::from_observation(self.last.as_ref());
         let met = format!("{} {}", fault.kind(), circumstance.label());
@@ -280,8 +280,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can be injected into `victim`. If the fault picks its own target, it must also have an effect there:
-/// the pod must be running or, for node and data faults, scheduled on a node.
+/// Whether `fault` can be injected into `victim`. A fault that may pick any member also requires a victim that it would
+/// affect: a running pod or, for node and data-loss faults, a pod that is scheduled on a node.
 fn can_hit(fault: &Fault, world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let definition = fault.definition();
     let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {

@@ -14,7 +14,7 @@ use crate::{
     scenario::{Expectation, Instruction, actions::data::RECORD_RESTORE_TARGET},
 };
 
-/// Check settings and results for the client histories (recorded etcd operations) that have ended.
+/// The results of checking finished client histories (logs of etcd requests), and the settings for those checks.
 pub(super) struct CompletedHistories {
     /// Whether clients may delete keys and attach leases to them in this run.
     pub(super) removals: AllowedRemovals,
@@ -41,9 +41,9 @@ impl CompletedHistories {
     }
 }
 
-/// Returns whether clients may delete keys and use leases. Deletes are off if the scenario checks a point-in-time
-/// restore, because that check treats a missing key as data loss. Leases are off if the run may record a restore
-/// target, because leases may expire soon after the restore.
+/// Decides whether test clients may delete keys and use leases. Deletes are off if the scenario verifies a
+/// point-in-time restore, because that check treats a missing key as data loss. Leases are off if the run may restore
+/// to a point in time, because leased keys may expire soon after the restore.
 fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
@@ -92,8 +92,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Returns the combined statistics of all histories. If no write was acknowledged, the whole run counts as one
-    /// stall.
+    /// Returns the client statistics for the whole run, or `None` if it has no client traffic. If no write was ever
+    /// acknowledged, the longest stall is the run's full duration.
     pub(super) fn traffic_summary(&self) -> Option<HistorySummary> {
         let mut summary = self.summary;
         if summary.acknowledged == 0 {

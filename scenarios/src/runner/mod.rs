@@ -52,7 +52,7 @@ struct RunFailure {
     reason: String,
     /// The category of the check that the operator failed, or `None` if the world or the scenario caused the failure.
     category: Option<CheckCategory>,
-    /// The unmet part of the expectation, if the failure is a timeout.
+    /// If an expectation timed out, a description of what was still missing.
     unmet: Option<String>,
 }
 
@@ -144,7 +144,7 @@ pub async fn run_request(
     run.finish(ended).await
 }
 
-/// Returns the timeout for a whole run, on the world's clock: twice the scenario's waits and timeouts, plus a margin.
+/// Returns the time limit for a whole run: twice the sum of the scenario's waits and timeouts, plus 30 minutes.
 fn run_timeout(scenario: &Scenario) -> Duration {
     const TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
     let instructions = scenario.instructions();
@@ -186,7 +186,7 @@ struct ScenarioRun<'a> {
     faults: FaultSchedule,
     /// Faults so far that never triggered or whose effect was never checked.
     untested: Vec<UntestedFault>,
-    /// Faults injected since the last expectation or wait, so their effect is still unchecked.
+    /// Faults with no expectation or wait after them yet. Nothing has checked their effect so far.
     unchecked_faults: Vec<String>,
     status_at_violation: Option<Vec<String>>,
     step_began: Duration,
@@ -200,12 +200,12 @@ struct ScenarioRun<'a> {
     /// The highest revision that clients have seen for this cluster's data.
     highest_revision: i64,
     findings: adapter_notes::AdapterFindings,
-    /// Number of restores that may each have changed the cluster ID.
+    /// How many changes of the etcd cluster ID the checks accept. Each restore allows one more.
     went_back: u32,
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
     called: CallCounts,
-    /// The unit of the scenario's traffic rates: one second, unless a soak run sets a longer one.
+    /// The period that traffic rates refer to: rates are per second, unless a soak run sets a longer period.
     per: Duration,
     /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
     skips_unsupported: bool,
@@ -278,7 +278,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
+    /// Performs a user action. If it deletes or restores the cluster's data, also stops or restarts the test clients.
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
         self.log_entry(TimelineKind::User, format!("user: {action}"));
         self.emit_marker(MarkerKind::User, action.to_string(), None);
@@ -421,7 +421,7 @@ impl ScenarioRun<'_> {
         (self.emit)(RunEvent::Marked(Marker { at, about, what, whom }));
     }
 
-    /// Logs what has changed since the last observation, and counts a newly passed drill.
+    /// Adds the changes since the last observation to the timeline. Also counts a restore test that has just passed.
     fn log_changes(&mut self, observed: &Observation, split_brains: Vec<String>) {
         let changes = timeline::describe_changes(self.last.as_ref(), observed);
         let split_brains = split_brains.into_iter().map(|what| (TimelineKind::Other, what));

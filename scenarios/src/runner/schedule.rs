@@ -1,6 +1,6 @@
 //! Tracks when faults start and end.
 //!
-//! Invariants: injecting a fault that is already active on the same target extends it, so it is healed only once.
+//! Injecting a fault that is already active on the same target only postpones its end, so the fault is healed once.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,10 +22,10 @@ pub struct FaultSchedule {
 #[derive(Clone, Copy, Debug)]
 enum DueCondition {
     At(Duration),
-    /// The next firing time of a fault that repeats until it is cancelled and has already fired once.
+    /// An endlessly repeating fault that has fired before is due again at this time.
     Again(Duration),
     When(TriggerSituation),
-    /// The fault found no target, and is retried after every observation.
+    /// The fault was due but no member matched its target. It is retried each time the cluster is observed.
     Postponed,
 }
 
@@ -105,8 +105,8 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// Extends an active fault of the same kind and strength on `victim`, and returns whether there was one. Two
-    /// separate entries would not work: healing the first would also end the second.
+    /// If the same fault is already active on `victim`, postpones its end and returns `true`. The fault must not be
+    /// tracked twice, because healing the first instance would also end the second.
     pub fn extend_if_active(
         &mut self,
         fault: &Fault,
@@ -138,8 +138,8 @@ impl FaultSchedule {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
-    /// Moves link faults to the pods that replaced their endpoints. Returns each moved fault with its old and new
-    /// target.
+    /// Updates each network fault between two pods if either pod has been replaced. Returns `(fault, old pods, new
+    /// pods)` for each updated fault.
     pub fn retarget_links(
         &mut self,
         observed: &Observation,
@@ -209,8 +209,8 @@ impl FaultSchedule {
     }
 }
 
-/// Returns a key for a fault's target: the node name for a node fault, otherwise the pod UID. For a link fault, the key
-/// holds both ends in sorted order, so both directions have the same key.
+/// Returns a key for comparing fault targets: the node name for a node fault, otherwise the pod UID. A fault between
+/// two pods has both UIDs, sorted so that the direction does not matter.
 fn target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own =

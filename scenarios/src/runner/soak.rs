@@ -17,7 +17,8 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Minimum time before the next episode at which the simulated network leaves its fault-free fast mode.
+/// While a soak run idles, the simulated network uses a fast mode that supports no faults. The network leaves that mode
+/// at least this long before the next episode.
 const IDLE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 
 /// Longest time that a soak run idles before it checks the client history and starts a new one.

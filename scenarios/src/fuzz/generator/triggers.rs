@@ -1,12 +1,12 @@
-//! Predicts the cluster states and operator calls that a step causes, so that the generator picks faults whose triggers
-//! fire.
+//! Predicts which cluster states and operator calls a scenario step will cause. The generator uses this to avoid faults
+//! that wait for something that never happens.
 
 use chaos::{
     faults::ScheduledFault,
     targeting::{FaultTrigger, OperatorCall, TriggerSituation},
 };
 
-/// The probability of keeping a fault whose trigger will probably not fire. A repair or restore might still fire it.
+/// The chance of keeping a fault whose trigger is not expected to occur. A repair or restore may still trigger it.
 pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,7 +16,7 @@ pub(super) struct SizeChange {
 }
 
 impl SizeChange {
-    /// Whether a step with this size change causes the cluster state and operator call that trigger `scheduled`.
+    /// Whether resizing the cluster this way makes `scheduled` fire, by causing the state or call that it waits for.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
             FaultTrigger::When(TriggerSituation::Learner | TriggerSituation::Unstarted) => {

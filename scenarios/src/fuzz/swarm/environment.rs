@@ -30,17 +30,17 @@ pub(crate) fn draw(seed: Seed) -> Environment {
     }
 }
 
-/// Returns a random one of `values` for half of the seeds, and `None` for the others.
+/// Returns `None` for half of the seeds, else a random one of `values`. `dimension` names the random stream to use.
 fn choose_or_none<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(dimension);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }
 
 impl Environment {
-    /// Returns the factor by which liveness timeouts of a few minutes must be multiplied in this environment.
+    /// Returns the factor by which to lengthen a scenario's timeouts, because pods start slowly in this environment.
     ///
-    /// Such a timeout must cover about ten consecutive pod starts. Each start takes `kubernetes_slowdown` seconds, and
-    /// may also wait for a cached DNS answer to expire or for a snapshot transfer.
+    /// A timeout of a few minutes must cover about ten pod starts in a row. Each start takes `kubernetes_slowdown`
+    /// seconds, and may also wait for a cached DNS answer to expire or for a snapshot transfer.
     pub(crate) fn timeout_factor(&self) -> u32 {
         const DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());

@@ -28,7 +28,7 @@ pub struct FaultGenerator {
     random: SmallRng,
     /// All fault kinds that the campaign allows.
     allowed: Vec<Fault>,
-    /// The subset of `allowed` that this seed draws from.
+    /// The fault kinds that can currently be drawn: a random subset of `allowed`.
     kinds: Vec<Fault>,
     unscripted: UnscriptedFaults,
 }
@@ -49,11 +49,11 @@ impl FaultGenerator {
         Self { random, allowed, kinds, unscripted }
     }
 
-    /// Draws the next fault for an unscripted scenario. Returns `None` if there are no kinds to draw from.
+    /// Draws the next fault for an unscripted (fully random) scenario, or `None` if no fault kind is enabled.
     ///
-    /// Every kind that was passed to [`FaultGenerator::new`] is eligible, even if its
-    /// [`is_drawn`](chaos::faults::FaultDefinition::is_drawn) is false. The fault's target is valid for any cluster
-    /// size, and the fault lasts up to 15 minutes.
+    /// Any kind passed to [`FaultGenerator::new`] may be enabled, including those that other scenarios never use
+    /// ([`is_drawn`](chaos::faults::FaultDefinition::is_drawn) is false). The fault suits any cluster size and lasts up
+    /// to 15 minutes.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()
     }
@@ -64,8 +64,8 @@ impl FaultGenerator {
         self.allowed.iter().copied().find(|it| it.kind() == name)
     }
 
-    /// Returns true with the given probability. Uses the faults' random stream, so it does not affect the generated
-    /// user actions.
+    /// Returns true with the given probability. Uses the random number generator for faults, so that calling it does
+    /// not change which user actions a seed generates.
     pub(crate) fn random_bool(&mut self, probability: f64) -> bool {
         self.random.random_bool(probability)
     }

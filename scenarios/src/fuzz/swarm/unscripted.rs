@@ -16,18 +16,17 @@ const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
 const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
-/// The maximum duration of faults that are slow to simulate. It still exceeds the cluster timeouts of 50 s and 60 s.
+/// The maximum duration of a fault that is slow to simulate. Long enough to trigger the 50 s and 60 s timeouts.
 const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
-/// The node monitor grace period, the operator's member and learner timeouts, and the default toleration of an
-/// unreachable node. Some faults are timed to end just before or after one of these timeouts.
+/// Timeouts that faults are timed to end just before or after: the node monitor grace period (50 s), the operator's
+/// member timeout (60 s), and its learner timeout and the default toleration of an unreachable node (both 300 s).
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability that a seed enables a fault kind that has no probability of its own (its `odds` field is zero).
-/// Scripted scenarios never use those kinds.
+/// The probability of enabling a fault kind whose `odds` are 0. Only unscripted scenarios use such kinds.
 const ZERO_ODDS_FAULT_PROBABILITY: f64 = 0.5;
 
-/// The fault kinds enabled for one seed, and the random stream that draws from them.
+/// Draws faults for an unscripted scenario. Holds the enabled fault kinds and a random number generator.
 pub(super) struct UnscriptedFaults {
     random: SmallRng,
     kinds: Vec<Fault>,

@@ -1,4 +1,4 @@
-//! The last steps of an unscripted scenario: they remove everything that blocks the operator, then run the oracles.
+//! Generates the end of an unscripted scenario: remove whatever blocks the operator, then run the final checks.
 
 use chaos::targeting::DamageKind;
 use rand::Rng;
@@ -13,16 +13,16 @@ use crate::{
     },
 };
 
-/// Seconds allowed for a recovery or a rollout. A pod eviction, the kubelet's crash back-off and the operator's learner
-/// timeout take five minutes each.
+/// The timeout for a recovery or a rollout. It must cover three delays of five minutes each: a pod eviction, the
+/// kubelet's crash back-off and the operator's learner timeout.
 const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 
 /// Seconds allowed for a backup, or for a new cluster to start.
 const START_TIMEOUT_SECS: u64 = 6 * 60;
 
 impl UnscriptedGenerator {
-    /// Heals all faults, removes blocking annotations and quotas, and expects the cluster to recover. The user approves
-    /// no maintenance here, because repairs must not wait for it.
+    /// Appends the steps that let the cluster recover (heal faults, remove blocking annotations and quotas) and expect
+    /// it to. These steps do not approve maintenance, because the operator must make repairs without approval.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push(Instruction::Do(Action::Heal));
         self.push(generic::FOLLOW_URGENT_ADVICE.with([Value::Span(Span::SECOND)]));

@@ -1,8 +1,8 @@
-//! The unscripted generator: a random sequence of edits, annotations, faults and waits that may overlap.
+//! Generates *unscripted* scenarios: random, overlapping sequences of spec edits, annotations, faults and waits.
 //!
-//! Each seed uses a random subset of the rows in the [input table](crate::inputs) and of the kinds of operations, so
-//! that the chosen ones often interact (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict the
-//! outcome; the [oracles](crate::oracles) check it.
+//! Each seed uses only a random subset of the [inputs](crate::inputs) and operations, so that the chosen ones often
+//! interact (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict what should happen. Instead,
+//! generic checks ([oracles](crate::oracles)) judge the run.
 
 mod ending;
 mod fairness;
@@ -35,8 +35,8 @@ use crate::{
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
-/// The fraction of seeds that repeat only a few operations on one or two fields (*narrow* seeds). Some states take two
-/// specific operations to reach, and with more variety a third operation usually undoes the first one.
+/// The fraction of seeds that use only a few operations on one or two fields. Some states need two specific operations
+/// in a row, which is unlikely if many other operations can come in between and undo the first.
 const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
@@ -80,14 +80,14 @@ struct UnscriptedGenerator {
     is_narrow: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
-    /// The number of upcoming waits that are cut to a few seconds, so that operations run while the cluster bootstraps.
+    /// How many of the next waits to shorten to a few seconds, so that operations hit a cluster that is still starting.
     hurried: u32,
     /// The kinds of data corruption that faults have caused so far.
     damages: Vec<DamageKind>,
     cluster: Cluster,
     spec: SpecGenerator,
     prefix: Option<&'static ScenarioPrefix>,
-    /// The tracked scenario state, which validates each instruction as the parser will.
+    /// What the instructions so far have set up. Used to reject a new instruction that the parser would reject.
     state: ScenarioState,
     annotations: BTreeSet<&'static str>,
     /// The names of the prerequisite objects that were already created.

@@ -23,7 +23,7 @@ enum Operation {
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static Annotation),
-    /// An action from `inputs/table.yaml`: the scenario lines to choose from, and the spec paths that must be set.
+    /// An action from `inputs/table.yaml`: alternative scenario lines that perform it, and the spec fields it requires.
     Other(&'static [String], &'static [String]),
     Fault,
     /// A fault that destroys the data of one, most or all members at once.
@@ -93,7 +93,7 @@ impl UnscriptedGenerator {
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
     }
 
-    /// Chooses a small set of operations, with weights: spec edits, and one or two others that the spec allows.
+    /// Returns `(operation, weight)` for spec edits and for one or two other operations that the current spec allows.
     fn choose_few_operations(
         &mut self,
         mut all: Vec<(Operation, f64, u32)>,

@@ -13,21 +13,21 @@ use crate::{
 
 type FieldEntry = (&'static String, &'static Field);
 
-/// Returns the probability that `field` is set at creation rather than by a later edit. Fields that take effect slowly
-/// (`latent`) are set early more often. Other fields are edited more often, to test a rollout.
+/// Returns the probability of setting `field` in the initial spec rather than by a later edit. It is higher for fields
+/// that need time to have an effect (`latent`), and lower for the others, whose edits test a rollout.
 fn set_at_creation_probability(field: &Field) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
-/// The maximum number of attempts to find a valid edit. It is rarely reached unless the seed uses very few fields.
+/// How often to retry a random edit that is invalid or changes nothing. Rarely exhausted unless few fields are enabled.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// Added to a field's probability to give its weight in random edits. Rare fields, such as labels, are thus still
-/// edited, but less often than `size`.
+/// A random edit picks a field with weight `BASE_FIELD_WEIGHT + probability`. This base ensures that rarely used
+/// fields, such as labels, are edited too, though less often than `size`.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
-    /// The current spec, leaving out the invalid value in `mistake`.
+    /// The current spec, without the deliberately invalid value (`mistake`) if one is set.
     valid: Value,
     /// The path and value of the invalid field that is currently set.
     mistake: Option<(&'static str, Value)>,
@@ -40,7 +40,7 @@ pub(super) struct SpecGenerator {
 }
 
 impl SpecGenerator {
-    /// Chooses the fields that a seed edits, and generates the initial spec.
+    /// Randomly chooses the spec fields that this scenario may edit, and generates the initial spec.
     pub(super) fn draw(random: &mut SmallRng, needs_toleration: bool) -> Self {
         let rows =
             TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.probability())).collect();
@@ -71,7 +71,7 @@ impl SpecGenerator {
         spec
     }
 
-    /// Limits edits to one or two fields that take effect immediately, preferring fields with a high probability.
+    /// Restricts random edits to one or two spec fields with an immediate effect. Commonly used fields are preferred.
     pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
         let rows =
             TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == InputTiming::Always);
@@ -106,7 +106,7 @@ impl SpecGenerator {
         }
     }
 
-    /// Returns the merge patch that turns the spec of the declared cluster `heading` into this spec.
+    /// Returns the merge patch from the spec that the scenario's header declares (`heading`) to the generated spec.
     pub(super) fn diff_from(&self, heading: &Cluster) -> Yaml {
         json_path::diff(&heading.spec(), &self.valid).into()
     }
@@ -137,7 +137,7 @@ impl SpecGenerator {
         (before != after).then(|| json_path::diff(&before, &after).into())
     }
 
-    /// Sets, changes or removes one of the seed's fields.
+    /// Sets, changes or removes one of the spec fields enabled for this scenario. Returns the merge patch, if any.
     pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
         self.previous = self.valid.clone();
         self.apply_change(|spec| {
@@ -155,7 +155,7 @@ impl SpecGenerator {
         })
     }
 
-    /// Reverts the last edit, unless it set a field that the generator never removes.
+    /// Returns a patch that reverts the last edit, or `None` if that is not allowed, e.g. for a permanent field.
     pub(super) fn undo_last_edit(&mut self) -> Option<Yaml> {
         let previous = self.previous.clone();
         self.apply_change(|spec| _ = spec.accept_if_allowed(previous, InputTiming::Always))
@@ -211,8 +211,8 @@ impl SpecGenerator {
         })
     }
 
-    /// Clears `bootstrap` and any invalid value, for a cluster that replaces a deleted one. If `restores` is true and
-    /// the spec has a backup store, chooses new `bootstrap` settings at random.
+    /// Prepares the spec for recreating a deleted cluster: removes `bootstrap` and any deliberately invalid value. If
+    /// `restores` is true and the spec has a backup store, may then set random `bootstrap` fields.
     pub(super) fn prepare_recreation(&mut self, restores: bool, random: &mut SmallRng) {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
@@ -288,7 +288,7 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut S
     }
 }
 
-/// Finds a spec path that is unset although another field requires it, and picks a field at or below that path.
+/// Finds a spec path that a field in `spec` requires but that is still unset. Returns a random field under that path.
 fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldEntry> {
     let mut needs = TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;

@@ -1,8 +1,8 @@
 //! Decides whether a loss of acknowledged writes was allowed.
 //!
-//! A loss is allowed only if the user has requested a restore, a quorum recovery or the like, and the operator has not
-//! rejected that request. If a surviving volume or the backup store had every write up to some revision, the recovered
-//! cluster must still contain those writes.
+//! A loss is allowed only after the user has asked for a restore, a quorum recovery, a new cluster or the reuse of old
+//! volumes, and the operator has not rejected the request. Even then, if a surviving volume or the backup store had
+//! every write up to some revision, the recovered cluster must contain those writes.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use super::ledger::WriteLoss;
 const NO_UNREQUESTED_LOSS: &str = "acknowledged writes are lost only at the user's request";
 const REJECTION_IS_FINAL: &str = "a rejected request never takes effect later";
 
-/// How long a request must appear rejected, with no fault active, before it counts as rejected. Until then the operator
-/// may still be finishing a check or a retry.
+/// How long a restore or recovery request must look rejected, with no fault active, before the checks treat it as
+/// rejected. Until then the operator may still be finishing a check or a retry.
 const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
@@ -40,7 +40,7 @@ pub(crate) enum RequestKind {
     ReuseVolumes,
 }
 
-/// Name of the invariant that a recovery or restore loses no write held by a surviving volume or the backup store.
+/// The name of this invariant: a recovery or restore keeps every write that a surviving volume or backup still has.
 pub(crate) const KEEPS_REACHABLE_WRITES: &str =
     "a recovery or restore keeps the writes that it can reach";
 
@@ -58,7 +58,7 @@ impl RequestKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MinRevision {
     pub(crate) revision: i64,
-    /// The reason, as the start of a violation message, such as "a surviving member had revision".
+    /// Why this revision must survive. Begins the violation message, e.g. "a surviving member had revision".
     pub(crate) because: &'static str,
 }
 
@@ -73,7 +73,7 @@ pub(crate) struct RecoveryRequest {
     rejected_at: Option<Duration>,
     /// Whether the user has withdrawn a restore request by changing or removing the `restore` annotation.
     is_withdrawn: bool,
-    /// When the status first showed that the request had taken effect.
+    /// When the EtcdCluster status first showed that the operator had carried out this request.
     done_at: Option<Duration>,
 }
 
@@ -126,11 +126,11 @@ impl RecoveryRequest {
     }
 }
 
-/// The parts of one cluster observation that decide whether a request is done or rejected.
+/// The observed facts that show whether the operator has carried out or rejected a restore or recovery request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RequestObservation<'a> {
     pub(crate) at: Duration,
-    /// The cluster's current data history; `None` while the status has no cluster ID.
+    /// Identifies the data that the cluster now holds. `None` while the status has no cluster ID.
     pub(crate) lineage: Option<&'a DataLineage>,
     /// Whether the cluster is available and not paused, and no fault is active.
     pub(crate) is_undisturbed: bool,
@@ -141,7 +141,7 @@ pub(crate) struct RequestObservation<'a> {
     pub(crate) last_write: Option<Duration>,
 }
 
-/// The user requests, such as restores and quorum recoveries, that may still discard acknowledged writes.
+/// The user's open requests that permit losing acknowledged writes. [`RequestKind`] lists the kinds of request.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryRequests(Vec<RecoveryRequest>);
 
@@ -158,20 +158,20 @@ impl RecoveryRequests {
         self.0.iter().any(RecoveryRequest::is_open)
     }
 
-    /// Whether an in-place restore can still replace the cluster.
+    /// Whether the user has requested an in-place restore that the operator may still carry out.
     pub(crate) fn has_pending_restore(&self) -> bool {
         let mut restores = self.0.iter().filter(|it| it.kind == RequestKind::Restore);
         restores.any(|it| it.done_at.is_none() && it.is_open())
     }
 
-    /// Clears the minimum revision of every request. Called when a fault destroys data, since the surviving copies may
-    /// be gone.
+    /// Stops requiring that any requested recovery preserves a minimum revision. Called when a fault destroys data,
+    /// because the copies that held that revision may now be gone.
     pub(crate) fn clear_min_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or done, according to `seen`. A done request is dropped after the next acknowledged
-    /// write, because that write reveals any loss that the request caused.
+    /// Marks requests as rejected or carried out, based on `seen`. A request that was carried out is kept until the
+    /// next acknowledged write, because only that write reveals whether the request lost data.
     pub(crate) fn observe(&mut self, seen: &RequestObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);
@@ -189,7 +189,7 @@ impl RecoveryRequests {
         self.0.retain(|it| it.done_at.is_none() || seen.last_write <= it.done_at);
     }
 
-    /// Returns a violation unless an open request allows this loss of writes.
+    /// Returns a violation unless the user has requested a restore or recovery that permits this loss of writes.
     pub(crate) fn check_loss(&self, loss: &WriteLoss) -> Option<Violation> {
         let mut accepted = self.0.iter().filter(|it| it.rejected_at.is_none());
         if accepted.clone().any(|it| it.allows_loss(loss)) {

@@ -1,18 +1,18 @@
-//! Selects the scenarios for a score card and relaxes their expectations.
+//! Selects the scenarios for a score card, which compares operators, and relaxes their expectations.
 //!
-//! Removes the limits that depend on the speed or status wording of this project's operator. The same rules apply to
-//! every operator, including this one.
+//! Scenarios are written for the speed and status messages of this project's operator, which would be unfair to others.
+//! The relaxed scenarios are used for every operator, including this project's.
 
 use std::time::Duration;
 
 use super::offered::{first_non_portable_sentence, substitute_wait};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
-/// Time added to every timeout. The slowest known operator needs less than half of this to add two members.
+/// Added to every timeout when scoring operators. Over twice what the slowest known operator needs to add two members.
 const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
 
-/// Time added to every timeout in scenarios that destroy data, instead of [`TIMEOUT_EXTENSION`]. An operator may wait
-/// for five container restarts (150 s) before it repairs a member.
+/// Replaces [`TIMEOUT_EXTENSION`] in scenarios that destroy data. It is longer because an operator may wait for five
+/// container restarts (150 s) before it repairs a member.
 const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
 
 /// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow to run in real time.

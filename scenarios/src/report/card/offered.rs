@@ -19,11 +19,11 @@ const CANNOT_DOWNGRADE: &str = "downgrades";
 const CANNOT_DELETE_PVCS: &str = "volumes deleted with it";
 const CANNOT_RETAIN_PVCS: &str = "volumes stay when it is deleted";
 
-/// The maximum length, in milliseconds, of the wait that replaces a skipped status expectation. The wait gives the
-/// operator time to start working before the next step.
+/// The longest wait that is inserted in place of a status check that a third-party operator cannot support. The wait
+/// gives that operator time to start working before the next step.
 const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 
-/// The user actions that apply to any etcd operator, each with the template that the adapter must define for it.
+/// The scenario actions that work with any etcd operator, each with the change, if any, that the adapter must define.
 const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
@@ -53,18 +53,18 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first skipped action or fault that the scenario exists to test. Manual edits of objects do not count.
+    /// The first skipped action or fault that is central to the scenario, that is, anything but a manual object edit.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,
 }
 
-/// The error for a required scenario line that the operator does not support.
+/// The error when a scenario needs a line that the operator under test does not support. Holds that line.
 #[derive(Debug, thiserror::Error)]
 #[error("not offered: `{0}`")]
 pub struct UnsupportedSentence(pub String);
 
-/// Returns the first sentence of `scenario` that only this project's operator supports, such as taking a backup.
+/// Returns the first line of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
 pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
@@ -81,10 +81,10 @@ fn required_template(action: &UserAction) -> Option<Option<ClusterChange>> {
     PORTABLE_ACTIONS.iter().find(|(words, _)| *words == action.row.words).map(|(_, change)| *change)
 }
 
-/// Reduces `scenario` to the sentences that the adapter's operator supports.
+/// Removes the lines of `scenario` that the operator described by `adapter` does not support.
 ///
 /// # Errors
-/// Fails if the scenario depends on an unsupported sentence.
+/// Fails if the scenario makes no sense without one of those lines.
 pub fn reduce_to_supported(
     adapter: &Adapter,
     scenario: &Scenario,
@@ -190,7 +190,7 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether the adapter's `cannot` list has a prefix of the scenario line `sentence`, or of its deprecated spelling.
+/// Whether the scenario line `sentence`, in its current or old wording, starts with an entry of `adapter.cannot`.
 fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
     let older = older_wording(sentence);
     let mut wordings = older.as_deref().into_iter().chain([sentence]);
@@ -204,7 +204,7 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
         .all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
 }
 
-/// Returns the first entry of the adapter's `cannot` list that matches no known kind of scenario line.
+/// Returns the first entry of `adapter.cannot` (the unsupported scenario lines) that no valid line could match.
 #[must_use]
 pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {

@@ -18,7 +18,7 @@ pub struct ScoredRun {
     pub seed: u64,
     /// The first failure in each check category.
     pub wrong: BTreeMap<CheckCategory, String>,
-    /// Why the run does not show whether the operator converges; `None` if the run is conclusive.
+    /// If the run is inconclusive, why it cannot show whether the operator brings the cluster to its spec.
     pub not_judged: Option<String>,
     pub remarks: AdapterNotes,
     /// Faults that were never injected, because the operator behaviour that triggers them did not occur.
@@ -63,7 +63,7 @@ impl ScoredRun {
 pub struct ScoreCard {
     pub operator: String,
     pub runs: Vec<ScoredRun>,
-    /// For each unsupported scenario, the sentence that the operator does not support.
+    /// The scenarios that were skipped, each with the line in it that the operator does not support.
     pub not_offered: BTreeMap<String, String>,
 }
 

@@ -21,7 +21,7 @@ use tracing_subscriber::{
 
 pub use self::plans::{LoggedPlan, LoggedPlans, take_plans};
 
-/// The name of the invariant that is violated when the operator logs an error.
+/// The name under which a violation is reported when the operator logs an error.
 pub(crate) const NO_ERROR_LOGGED_RULE: &str = "the operator reports no bug of its own";
 
 thread_local! {
@@ -61,7 +61,7 @@ impl<S> Filter<S> for ErrorAndPlanFilter {
         is_captured(metadata)
     }
 
-    /// Enables or disables a call site permanently, so that the debug events of libraries stay cheap.
+    /// Decides once per log statement whether to capture it, so that libraries' debug logging costs almost nothing.
     fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
         if is_captured(metadata) { Interest::always() } else { Interest::never() }
     }

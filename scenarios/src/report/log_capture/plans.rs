@@ -15,7 +15,7 @@ thread_local! {
 /// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
 const MAX_BUFFERED_PLANS: usize = 4096;
 
-/// The Kubernetes and etcd calls of each planner action, as keys of [`CallCounts`](chaos::world::CallCounts).
+/// The API calls that each operator action makes, named as in [`CallCounts`](chaos::world::CallCounts).
 const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
@@ -42,7 +42,7 @@ struct PlanBuffer {
     pending: VecDeque<LoggedPlan>,
 }
 
-/// One plan as the operator logged it: the planner rule, and its action or waiting reason.
+/// A logged decision of the operator's planner: the rule that applied, and the action taken or the reason to wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlan {
     /// The name of the EtcdCluster.
@@ -55,15 +55,15 @@ pub struct LoggedPlan {
 /// The plans that the operator logged between two observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlans {
-    /// The last plan before the earlier observation. The operator may still have been executing it.
+    /// The last plan logged before those in `new`. The operator may still have been executing it in this interval.
     pub previous: Option<LoggedPlan>,
     /// The plans logged between the two observations, oldest first.
     pub new: Vec<LoggedPlan>,
 }
 
 impl LoggedPlans {
-    /// Returns the plans that may have caused the API call `call`, oldest first. Considers `previous` only if no plan
-    /// in `new` makes that call.
+    /// Returns the plans in `new` whose action makes the API call `call`, oldest first. If there are none, returns
+    /// `previous` if its action makes that call.
     #[must_use]
     pub fn causing_call(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
@@ -73,7 +73,7 @@ impl LoggedPlans {
         self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
     }
 
-    /// Returns the plans in `new`, or the `previous` plan if there are no new ones.
+    /// Returns the plans that the operator followed in this interval: `new`, or `previous` if `new` is empty.
     #[must_use]
     pub fn in_effect(&self) -> &[LoggedPlan] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }

@@ -72,7 +72,7 @@ pub struct Episode {
 /// Statistics of a soak run so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SoakProgress {
-    /// Time since the start of the run, on the world's clock.
+    /// Time since the start of the run: simulated time, or real time on a real cluster.
     pub at: Duration,
     pub episodes: u64,
     pub faults: u64,

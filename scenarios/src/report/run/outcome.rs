@@ -34,7 +34,7 @@ pub struct RunOutcome {
     pub object_counts: BTreeMap<String, ChurnCount>,
     /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
     pub untested: Vec<UntestedFault>,
-    /// Duration on the world's clock, which is virtual in simulation.
+    /// How long the run took: simulated time, or real time on a real cluster.
     pub took: Duration,
 }
 

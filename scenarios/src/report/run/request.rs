@@ -74,11 +74,11 @@ impl RunRequest {
 /// Settings of a soak run, which keeps exercising the cluster after the scenario's last step.
 #[derive(Clone, Debug)]
 pub struct SoakConfig {
-    /// Total duration, on the world's clock.
+    /// How long the soak run lasts: simulated time, or real time on a real cluster.
     pub lasting: Duration,
     /// Minimum interval between the starts of two episodes (generated steps).
     pub episode: Duration,
-    /// The unit of the traffic rates: with one minute, a rate of 5 means five requests per minute.
+    /// The period that traffic rates refer to. If it is one minute, a rate of 5 means five requests per minute.
     pub per: Duration,
     pub report_every: Duration,
     pub episodes: Arc<dyn EpisodeGenerator>,
@@ -86,6 +86,6 @@ pub struct SoakConfig {
 
 /// Generates the episodes of a soak run.
 pub trait EpisodeGenerator: fmt::Debug + Send + Sync {
-    /// Returns an endless sequence of episodes for `cluster`, each as one step.
+    /// Returns an endless sequence of generated scenario steps (episodes) for a soak run on `cluster`.
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;
 }

@@ -1,5 +1,5 @@
-//! A compact summary of one cluster observation, used to draw a run: pod roles, quorum margin and the operator's recent
-//! writes.
+//! A summary of the cluster at one instant, for the timeline diagram of a run: each pod's role, how many more voters
+//! may fail before quorum is lost, and the operator's recent writes.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -43,8 +43,8 @@ pub enum PodRole {
 }
 
 impl ClusterSnapshot {
-    /// Summarises `observed`, given the operator's calls since the previous snapshot. Drains the plans logged on this
-    /// thread.
+    /// Builds a snapshot from `observed` and `made`, the operator's calls since the previous snapshot. Also consumes
+    /// the operator's plans logged on this thread.
     #[must_use]
     pub fn from_observation(observed: &Observation, made: Option<&CallCounts>) -> Self {
         let resource = observed.resource.as_ref();
