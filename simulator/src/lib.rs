@@ -1,10 +1,10 @@
 //! A simulated Kubernetes and a simulated etcd, in virtual or real time.
 //!
-//! This crate assembles the packages in `net/`, `etcd/` and `kubernetes/`, together with an operator, into one
-//! simulated world. To test your own operator in it, see [`guide`].
+//! This crate combines the crates in `net/`, `etcd/` and `kubernetes/` with an operator. None of those three crates
+//! depends on the operator. To test your own operator, see [`guide`].
 //!
-//! Invariants: the state machines have no I/O, async code or clock. They take a request and the time, and return
-//! responses and effects; only thin wrappers use sockets. None of the three packages depends on the operator.
+//! The core of each simulated server is a state machine without I/O, async code or a clock. It takes a request and the
+//! current time, and returns responses and effects. Thin wrappers connect the state machines to sockets.
 
 mod compat;
 pub mod guide;

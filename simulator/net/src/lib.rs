@@ -96,8 +96,8 @@ pub trait Net: Send + Sync {
     /// Ends a one-way partition. Held packets are delivered when TCP would retransmit them.
     fn heal(&self, from: HostId, to: HostId);
 
-    /// Installs a filter for new connections; rejected attempts get no response. The default implementation allows all
-    /// connections.
+    /// Sets a firewall predicate for new connections. A connection attempt that the predicate rejects gets no response.
+    /// The default implementation of this method ignores the predicate.
     fn set_guard(&self, _guard: ConnectionFilter) {}
 
     /// Returns the bandwidth of a connection in bytes per second. Used only to time copies of a large database.
@@ -105,11 +105,11 @@ pub trait Net: Send + Sync {
         GIGABIT_BYTES_PER_SEC
     }
 
-    /// Starts (`true`) or ends a period in which the caller injects no faults, so hosts may skip heartbeats to save
-    /// work. If a fault occurs within five seconds after the period ends, hosts may detect it up to five seconds late.
+    /// Declares (`true`) or ends (`false`) a period without faults, in which hosts may skip heartbeats to save CPU
+    /// time. If a fault starts within five seconds of the period's end, hosts may notice it up to five seconds late.
     fn rest(&self, _rests: bool) {}
 
-    /// Whether a fault-free period was declared with [`Net::rest`].
+    /// Whether the caller of [`Net::rest`] has promised to inject no faults for now, so that hosts may skip heartbeats.
     fn is_at_rest(&self) -> bool {
         false
     }

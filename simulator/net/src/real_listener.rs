@@ -1,4 +1,4 @@
-//! A listener on a real address, for clients outside the simulated network. Faults do not affect it.
+//! Accepts real TCP connections from programs outside the simulation. Injected faults do not affect these connections.
 
 use std::{io, net::SocketAddr};
 

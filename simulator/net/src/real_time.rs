@@ -38,7 +38,7 @@ pub fn run_in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -
     }))
 }
 
-/// Uninstalls the network from this thread on drop, even after a panic. Must outlive the runtime.
+/// Removes the simulated network from this thread when dropped, even in a panic. Drop the tokio runtime first.
 struct UninstallGuard(SimNet);
 
 impl Drop for UninstallGuard {

@@ -1,5 +1,5 @@
-//! A sidecar container that idles until it is terminated. It runs no tasks on the pod's simulated host, so its exit
-//! affects no other container.
+//! A simulated sidecar container that does nothing until it is terminated. Stopping the sidecar leaves the pod's other
+//! containers running.
 
 use std::sync::Arc;
 

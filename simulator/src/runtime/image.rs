@@ -28,16 +28,16 @@ pub trait Images: Send {
 /// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
 pub struct EtcdImages {
     pub net: Arc<dyn Net>,
-    /// Cluster DNS.
+    /// The DNS resolver with which the simulated etcd members look up names in the cluster.
     pub resolver: Arc<dyn Resolve>,
     pub clock: Clock,
     /// The trace to which the members log.
     pub trace: Trace,
-    /// The seed from which the seed of each started member is derived.
+    /// The base random seed. Each etcd process that starts gets its own seed, derived from this one.
     pub seed: Seed,
     /// The etcd versions in the registry. If empty, all versions are available.
     pub versions: Vec<Version>,
-    /// The number of members started so far.
+    /// The number of simulated etcd processes started so far.
     pub starts: u64,
 }
 
@@ -98,8 +98,8 @@ impl EtcdImages {
     }
 }
 
-/// Returns etcd's command line, or an error if the container runs another command. The official image has a default
-/// command but no entrypoint, so if a container sets only `args`, the first must be `etcd`.
+/// Returns the container's command line, or the default one if it has none. Fails unless the first word is `etcd` or
+/// its full path: the official image has no entrypoint, so even a container's `args` must start with the program.
 fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     const COMMAND: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {

@@ -1,8 +1,8 @@
-//! A container runtime that runs simulated programs, with one network host per pod sandbox.
+//! A container runtime that runs simulated programs. Each pod sandbox is one host on the simulated network.
 //!
-//! It also manages volumes and sends probes. Probe thresholds and restart policies belong to the kubelet.
+//! The runtime also manages volumes and sends probes. The kubelet applies probe thresholds and restart policies.
 //!
-//! Invariants: a container's tasks and connections end with it, and each exit is reported once.
+//! When a container exits, its tasks and connections end, and the exit is reported exactly once.
 
 mod hosts;
 mod idle_sidecar;
@@ -51,13 +51,13 @@ const SIGKILL_EXIT_CODE: i32 = 137;
 /// The delay between a process's exit and the closing of its sockets, which lets its last writes be sent.
 const TEARDOWN_DELAY: Duration = Duration::from_millis(3);
 
-/// Runs containers as simulated programs. Clones share the same containers, so that both the kubelets and fault
-/// injection can use them.
+/// A container runtime whose containers run simulated programs. Clones share the same containers, so the kubelets can
+/// hold one clone while a test injects faults through another.
 #[derive(Clone)]
 pub struct SimRuntime {
     net: Arc<dyn Net>,
     clock: Clock,
-    /// Notified when a container exits or a probe completes.
+    /// Wakes the kubelets when a container exits or a probe completes.
     wake: Arc<Notify>,
     inner: Arc<Mutex<RuntimeState>>,
 }
@@ -92,7 +92,7 @@ struct ContainerState {
     pod_uid: String,
     process: Box<dyn Process>,
     ended: bool,
-    /// Whether this is an idle sidecar. Its exit does not kill the pod's network host.
+    /// Whether this is a sidecar that does nothing. When such a container exits, the pod's simulated host stays up.
     is_sidecar: bool,
 }
 
@@ -126,14 +126,14 @@ impl SimRuntime {
         Self { net, clock, wake, inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// Registers the nodes with this firewall, so that NetworkPolicies do not block probes.
+    /// Sets the firewall to which each node's address is added, so that NetworkPolicies do not block kubelet probes.
     #[must_use]
     pub fn with_firewall(self, firewall: Arc<Mutex<Firewall>>) -> Self {
         self.inner.lock().firewall = firewall;
         self
     }
 
-    /// Registers a substitute program for all tags of `image`.
+    /// Makes containers with `image`, of any tag, behave as `with` says. Used for images that are not simulated.
     pub fn register_stand_in(&self, image: &str, with: StandIn) {
         self.inner.lock().stand_ins.insert(repository(image).to_owned(), with);
     }
@@ -192,8 +192,8 @@ impl SimRuntime {
         true
     }
 
-    /// Grows the database of the pod's etcd cluster to `bytes`; 0 simulates deleting and compacting that data. Returns
-    /// `false` if no member is serving in the pod, or the cluster has no leader.
+    /// Simulates the database of the pod's etcd cluster growing to `bytes`. Passing 0 undoes the growth, like a delete
+    /// followed by compaction. Returns `false` if the pod has no serving member or the cluster has no leader.
     #[must_use]
     pub fn grow_database(&self, namespace: &str, pod: &str, bytes: u64) -> bool {
         self.with_main_process(namespace, pod, |process| process.grow_database(bytes))
@@ -255,8 +255,8 @@ impl SimRuntime {
         }
     }
 
-    /// Returns the probe's HTTP status without using the network, if no fault is active and the program can predict it.
-    /// Most probes take this shortcut, which saves a connection and often a Raft round trip.
+    /// Asks the container's process directly which HTTP status a probe would get, to save a connection and often a Raft
+    /// round trip. Returns `None` if a real probe is needed: a network fault is active, or the process cannot tell.
     fn predict_probe_status(
         &self,
         inner: &RuntimeState,

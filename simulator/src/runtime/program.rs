@@ -24,7 +24,7 @@ pub struct Program {
 #[derive(Clone, Debug)]
 pub struct StartRequest {
     pub host: HostId,
-    /// Name of the pod, for the trace.
+    /// The pod's name, used to label the process's entries in the event trace.
     pub label: String,
     /// The pod's FQDN, as listed in its `/etc/hosts`.
     pub own_name: Option<String>,
@@ -57,11 +57,11 @@ pub trait Process: Send {
         false
     }
 
-    /// Updates the files of mounted ConfigMaps and Secrets, keyed by absolute path. Most programs read them only at
-    /// startup.
+    /// Gives the running process the new contents of its mounted ConfigMap and Secret files, keyed by absolute path.
+    /// Does nothing by default, because most programs read these files only at startup.
     fn refresh_files(&self, _changed: BTreeMap<String, Vec<u8>>) {}
 
-    /// Predicts the HTTP status of a probe without using the network. Returns `None` if the probe must really be sent.
+    /// Returns the HTTP status that a kubelet probe would get, or `None` if only a probe over the network can tell.
     fn status_at_once(&self, _probe: &HttpProbe) -> Option<u16> {
         None
     }

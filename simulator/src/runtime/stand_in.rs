@@ -6,8 +6,8 @@ use super::Images;
 pub enum StandIn {
     /// The container idles until it is terminated.
     Idles,
-    /// The container runs this program. It sees no persistent volumes, but later containers of the pod can read the
-    /// files that it writes to `emptyDir` volumes.
+    /// The container runs the given simulated program, without access to persistent volumes. Files that the program
+    /// writes to `emptyDir` volumes are visible to containers that start later in the same pod.
     Prepares(Box<dyn Images>),
 }
 

@@ -59,8 +59,8 @@ impl RuntimeState {
         Ok((id, pod.host))
     }
 
-    /// Returns the files that a container sees: mounted ConfigMaps and Secrets, and files that earlier containers of
-    /// the pod left under its mounts.
+    /// Returns the files that a container can read, by path: its mounted ConfigMaps and Secrets, plus the files that
+    /// the pod's earlier containers wrote below one of this container's mount paths.
     fn visible_files(&self, pod_uid: &str, container: &Container) -> BTreeMap<String, Vec<u8>> {
         let before = self.containers.values().filter(|it| it.pod_uid == pod_uid);
         let is_seen =

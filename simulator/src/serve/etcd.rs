@@ -14,7 +14,7 @@ use crate::{
     world::Platform,
 };
 
-/// The default etcd version: the newest one whose real behavior has been recorded.
+/// The etcd version to simulate by default: the newest for which the project has recordings of real etcd.
 const DEFAULT_VERSION: Version = Version::new(3, 6, 16);
 const MAX_MEMBERS: u8 = 9;
 

@@ -56,7 +56,7 @@ pub fn remove(path: &Path) {
     }
 }
 
-/// A kubeconfig that appears atomically, so that scripts can wait for it, and is removed on drop.
+/// A kubeconfig file that is deleted on drop. It is created atomically, so a script can use it as soon as it exists.
 pub(super) struct TemporaryKubeconfig(PathBuf);
 
 impl TemporaryKubeconfig {
@@ -80,7 +80,7 @@ impl TemporaryKubeconfig {
     }
 }
 
-/// Whether the kubeconfig at `path` belongs to another running server. `own` is the address of this server.
+/// Whether the kubeconfig at `path` names a server that accepts connections, other than this server (`own`).
 fn is_in_use(path: &Path, own: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
     let server =

@@ -95,8 +95,8 @@ impl Resolve for SystemResolver {
     }
 }
 
-/// Prints the member's new log lines. Each poll returns the recent lines again, so the last result is kept to skip
-/// them.
+/// Prints each line of an etcd member's log once. Holds the lines from the previous poll, because successive polls of
+/// the log overlap.
 #[derive(Default)]
 struct LogPrinter(Vec<String>);
 

@@ -1,5 +1,5 @@
-//! Runs the operator's unmodified backup and restore agents in simulated pods, with clients on the pod's host and
-//! access to its volumes.
+//! Runs the operator's real backup and restore programs ("agents") inside simulated pods. An agent connects to other
+//! hosts from its pod's address, and reads and writes its pod's simulated volumes.
 
 use std::{
     collections::BTreeMap,
@@ -42,7 +42,7 @@ use crate::{
 /// The operator's container image in simulated worlds.
 pub const OPERATOR_IMAGE: &str = "etcd-operator:dev";
 
-/// The optional interceptor for the calls of all agent pods.
+/// Holds the interceptor, once one is set, that injects faults into the API calls of all backup and restore pods.
 pub(super) type AgentInterceptorSlot = Arc<OnceLock<Arc<dyn Interceptor>>>;
 
 /// A function that wraps or replaces the volume that an agent sees at a mount path.
@@ -196,7 +196,7 @@ fn open_secret_volume(
     Ok(Arc::new(folder))
 }
 
-/// A mounted volume as an `ObjectStore`. Each etcd data directory appears as a single `member/snap/db` file.
+/// Exposes a simulated volume as an `ObjectStore`. An etcd data directory on it contains only `member/snap/db`.
 #[derive(Clone, Debug)]
 struct DiskObjectStore(Disk);
 

@@ -53,8 +53,8 @@ pub(super) fn operator_client(
     client::build_client(builder, metrics, &ServerClock::default())
 }
 
-/// Builds the HTTP stack under a `kube::Client`. `retries`, if set, overrides the operator's retry setting. The retry
-/// layer wraps the counter and the interceptor, so both see each attempt as a separate call.
+/// Builds the tower service for a `kube::Client`. `retries` turns retries on or off; `None` uses the operator's
+/// setting. Each retry is counted and intercepted as a separate call.
 fn http_service(
     params: KubeClientParams<'_>,
     hook: Option<Interception>,

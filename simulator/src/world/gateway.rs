@@ -1,7 +1,7 @@
-//! Proxies the real TCP connections of an external program onto the world's network, as if they came from a host there.
+//! Lets a real program connect to simulated hosts, by proxying its TCP connections through a simulated host of its own.
 //!
-//! API server requests and plaintext gRPC calls are counted and intercepted like those of in-process clients.
-//! Everything else, including TLS, is forwarded as bytes.
+//! Kubernetes requests and plaintext gRPC calls are parsed, so that they can be counted and faults injected into them.
+//! All other traffic, including TLS, is forwarded unchanged.
 
 use std::{net::SocketAddr, pin::pin, time::Duration};
 
@@ -26,14 +26,14 @@ use super::{
 };
 use crate::{kubernetes::api::json_of_protobuf, net::Stream};
 
-/// The streaming etcd methods, which bypass the interceptor because it buffers whole responses.
+/// The streaming etcd methods that are not intercepted, because interception waits for the complete response.
 const STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
-/// The HTTP/2 keepalive interval and timeout, equal to grpc-go's minimum. The gateway answers the program's pings
-/// itself, so it must detect an unresponsive member on the program's behalf.
+/// The interval and timeout of the gateway's HTTP/2 pings to etcd (the minimum that grpc-go allows). The proxied
+/// program cannot detect an unresponsive member with its own pings, because the gateway answers them.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A proxy from one external program into the world's network.
+/// A proxy through which a real program, running outside the simulation, connects to simulated hosts.
 #[derive(Clone)]
 pub struct Gateway {
     /// Opens connections from the program's simulated host.
@@ -151,8 +151,8 @@ async fn proxy_grpc(caller: TcpStream, target: Stream, tap: &ClientTap) -> Resul
     Ok(timeout(KEEPALIVE_INTERVAL, program).await??)
 }
 
-/// Adapts a response for grpc-go. Drops the body of a gRPC error, because grpc-go would treat it as a broken stream.
-/// Turns a connection error into `UNAVAILABLE`, which clients retry.
+/// Converts a proxied gRPC result into a form that Go's gRPC client handles. A connection error becomes the retryable
+/// status `UNAVAILABLE`. An error response loses its body, which the client would treat as a broken stream.
 fn adapt_for_grpc_go(
     result: Result<Response<AnyBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {

@@ -19,7 +19,7 @@ use super::interceptor::{
 
 pub(super) type KillCallback = Arc<dyn Fn() + Send + Sync>;
 
-/// An interceptor, together with the callback that kills the process it intercepts.
+/// An [`Interceptor`] for a process's API calls, and the callback that kills the process if the interceptor says so.
 #[derive(Clone)]
 pub(super) struct Interception {
     pub(super) interceptor: Arc<dyn Interceptor>,

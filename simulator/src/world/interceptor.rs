@@ -39,7 +39,7 @@ pub enum InterceptDecision {
     Late(Duration),
     /// Do not send the call; return this error instead.
     Refuse(InjectedError),
-    /// Do not send the call; fake a successful response. For Kubernetes, it echoes the request body.
+    /// Do not send the call, but report success. The fake response to a Kubernetes call is a copy of the request body.
     Pretend,
     /// Send the call, but drop the response and report a connection reset.
     LoseAnswer,
@@ -66,7 +66,7 @@ pub type WatchRewriter = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 pub trait Interceptor: Send + Sync {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision;
 
-    /// Returns a `host:port` to redirect the call to, if any.
+    /// Returns the `host:port` of another server to send this call to, or `None` to keep its destination.
     fn detour(&self, _call: &OutgoingCall) -> Option<String> {
         None
     }
@@ -81,37 +81,37 @@ pub trait Interceptor: Send + Sync {
         None
     }
 
-    /// Returns a function that rewrites the events of a Kubernetes watch, if any.
+    /// Returns a function that rewrites each event of this Kubernetes watch, or `None` to leave the events unchanged.
     fn retell(&self, _call: &OutgoingCall) -> Option<WatchRewriter> {
         None
     }
 
-    /// Returns another etcd member to dial instead of `host`, if any. If that member is unreachable, `host` is used.
+    /// Redirects a connection to the etcd member `host`: returns another member to try first, or `None` for no change.
     fn member(&self, _host: &str) -> Option<String> {
         None
     }
 
-    /// Wraps or replaces the volume that the process sees at a mount path.
+    /// Returns the store that the process uses for the volume mounted at `path`: `folder`, or a substitute for it.
     fn folder(&self, _path: &str, folder: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         folder
     }
 
-    /// Overrides whether the Kubernetes client retries when the API server is temporarily unavailable. `None` keeps the
-    /// operator's setting.
+    /// Returns whether the Kubernetes client should retry requests while the API server is temporarily unavailable, or
+    /// `None` to use the operator's own setting.
     fn asks_again(&self) -> Option<bool> {
         None
     }
 
-    /// Returns a flag that stalls Kubernetes watches while it is true. When it turns false, the stalled watches fail
-    /// with 410 Gone, which forces a relist.
+    /// Returns a switch that stalls the process's Kubernetes watches while its value is `true`. When the value returns
+    /// to `false`, the stalled watches fail with 410 Gone, so the client has to list again.
     fn silence(&self) -> Option<watch::Receiver<bool>> {
         None
     }
 }
 
 impl OutgoingCall {
-    /// Whether an interceptor may replace the request body. True for writes, and for etcd's `Range`, whose body says
-    /// whether the read is linearizable.
+    /// Whether an interceptor may replace this call's request body. Allowed for all writes. Also allowed for etcd's
+    /// `Range`, so that an interceptor can change whether a read is linearizable.
     pub(super) fn has_replaceable_body(&self) -> bool {
         self.writes || (self.to == CallDestination::Etcd && self.name == "Range")
     }

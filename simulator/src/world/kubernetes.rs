@@ -131,7 +131,7 @@ impl World {
     /// # Errors
     /// If they are already installed.
     pub fn install_crd(&self) -> Result<(), ApiError> {
-        /// Cached, because the CRDs are slow to generate and the same in every world.
+        /// The operator's CRDs, generated once per process because generating them is slow.
         static CRDS: LazyLock<Vec<Value>> =
             LazyLock::new(|| run_with_fixed_entropy(load_operator_crds));
         let now = self.clock().now();
@@ -153,7 +153,7 @@ impl World {
         })
     }
 
-    /// Sets the power state of a node, or of only its kubelet.
+    /// Powers a node on or off, or injects a fault into its kubelet while the containers keep running. See [`Power`].
     pub fn set_power(&self, node: &str, power: Power) {
         self.with_control_plane(|plane, api, runtime, now| {
             plane.set_power(api, runtime, now, node, power);
@@ -186,8 +186,8 @@ impl World {
     }
 }
 
-/// Returns the operator's CRDs. Also installs them in a throwaway API server, so that the CEL parser initializes its
-/// process-wide tables outside any simulation.
+/// Returns the operator's CRDs. Also installs them in a temporary API server, which makes the CEL parser initialize its
+/// global tables now. Otherwise that one-time work would happen inside the process's first simulation.
 fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     let mut server = ApiServer::starting_at(0, Timestamp::UNIX_EPOCH);

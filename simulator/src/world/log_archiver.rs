@@ -1,6 +1,6 @@
-//! The process of the long-running log archiver pod, with its HTTP status endpoint and graceful shutdown.
+//! Simulates the pod of the log archiver, which continuously backs up etcd's writes: its HTTP server and its shutdown.
 //!
-//! The kubelet's probes call the handler directly, unless a network fault is active.
+//! Unless a network fault is active, kubelet probes skip the network and call the archiver's HTTP handler directly.
 
 use std::{
     io,
@@ -18,12 +18,12 @@ use crate::{
     runtime::{OneShotProcess, Process},
 };
 
-/// The log archiver's HTTP handler, set once it starts serving.
+/// Holds the log archiver's HTTP request handler. Empty until the archiver has started its HTTP server.
 #[derive(Clone, Default)]
 pub(super) struct HttpHandlerSlot(Arc<OnceLock<RequestHandler>>);
 
 impl HttpHandlerSlot {
-    /// Returns a callback that serves the log archiver's HTTP handler on `host`.
+    /// Returns the callback with which the log archiver starts its HTTP server, listening on the simulated `host`.
     pub(super) fn http_server_starter(
         &self,
         net: &Arc<dyn Net>,
@@ -50,7 +50,7 @@ impl HttpHandlerSlot {
     }
 }
 
-/// Returns a sender that signals SIGTERM, and the future with which the agent waits for it.
+/// Returns a channel that simulates SIGTERM: sending `true` completes the future, which tells the process to stop.
 pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
     let (sender, mut receiver) = watch::channel(false);
     let stop = async move {

@@ -1,7 +1,7 @@
-//! Assembles a simulated world: a Kubernetes cluster, its pods, and clients of both, on one network.
+//! Assembles a [`World`]: a simulated Kubernetes cluster, its pods, and Kubernetes and etcd clients on one network.
 //!
-//! The caller supplies the network, clock and container runtime, which may be simulated or real. Clients are unmodified
-//! and reach servers only over that network.
+//! The caller supplies the network, the clock and the container runtime. Each may be simulated or real. The clients are
+//! the real client libraries, and they reach servers only through the supplied network.
 //!
 //! Start reading here, then see [`World::kube_client`] and [`Operator`].
 
@@ -77,9 +77,9 @@ pub struct WorldOptions {
     pub nodes: usize,
     /// The delays of the simulated control plane.
     pub timings: Timings,
-    /// The volume topology, and whether there is a control plane node.
+    /// Which nodes can attach each volume, and whether the cluster has a separate control plane node.
     pub places: ClusterTopology,
-    /// Taints and clocks of the worker nodes.
+    /// Whether the worker nodes are tainted, and how far their clocks may be off.
     pub workers: WorkerOptions,
 }
 
@@ -109,11 +109,11 @@ pub struct Platform {
 /// The handles that a [`World`] passes to its container runtime.
 pub struct RuntimeContext {
     pub resolver: Arc<dyn Resolve>,
-    /// The resolver that also routes Service addresses to endpoints.
+    /// The name resolver for containers. It also translates a Service's cluster IP to one of its endpoints.
     pub names: WorldResolver,
     /// Wakes the kubelets. The container runtime notifies it when it has new container events.
     pub wake: Arc<Notify>,
-    /// The firewall that enforces NetworkPolicies. The runtime registers the addresses that probes come from with it.
+    /// The firewall that enforces NetworkPolicies. The runtime adds the nodes' addresses, so that probes are allowed.
     pub firewall: Arc<Mutex<Firewall>>,
 }
 
@@ -135,7 +135,7 @@ struct Shared {
     driver: AbortHandle,
     /// Whether the controllers and kubelets are paused.
     frozen: watch::Sender<bool>,
-    /// Closed when the control plane's driver task ends.
+    /// A channel that closes when the task that runs the control plane ends. Used to detect a crash.
     driven: watch::Receiver<()>,
 }
 
@@ -260,8 +260,8 @@ impl World {
         clients::kube_client(self.client_params(from, &server, agent, counter))
     }
 
-    /// Starts a private API server on `host` that shares the cluster's objects, and returns a client for it. Faults on
-    /// the main API server do not affect it.
+    /// Returns a client that is unaffected by faults on the main API server. The client talks to an extra API server,
+    /// which this method starts on `host` and which serves the same objects.
     ///
     /// # Errors
     /// If the API port on `host` is in use.

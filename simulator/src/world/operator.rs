@@ -42,7 +42,7 @@ pub struct Operator {
     interceptor: Option<Arc<dyn Interceptor>>,
 }
 
-/// Returns the default operator options with the agent image set, as when the operator runs in a pod.
+/// Returns the operator's default options, plus the image for backup and restore pods that a deployed operator has.
 #[must_use]
 pub fn operator_options() -> Options {
     Options { agent_image: Some(OPERATOR_IMAGE.to_owned()), ..Options::default() }
@@ -81,7 +81,7 @@ impl World {
         Ok(operator)
     }
 
-    /// Adds a host that NetworkPolicies treat as a pod of the operator's Deployment.
+    /// Adds a simulated host for the operator, with the operator's pod label so that NetworkPolicies admit its traffic.
     fn add_operator_host(&self, name: &str) -> std::io::Result<HostId> {
         let host = self.net().add_host(name)?;
         let labels = serde_json::json!({"app.kubernetes.io/name": "etcd-operator"});
@@ -92,7 +92,7 @@ impl World {
 }
 
 impl Operator {
-    /// Spawns the operator. Its clients are created on its host, so that they are killed with it.
+    /// Starts the operator as a task on its simulated host. Killing the host also ends the operator's API connections.
     fn spawn_process(&self, options: Options) {
         let (world, host, counter) = (self.world.clone(), self.host, self.counter.clone());
         let (mut stopped, ended) = (self.stop.subscribe(), Arc::clone(&self.ended));
@@ -126,7 +126,7 @@ impl Operator {
         Ok(replica)
     }
 
-    /// Creates Kubernetes and etcd clients (a `Backend`) that share the operator's call counter and interceptor.
+    /// Creates extra Kubernetes and etcd clients whose calls are counted and intercepted as if the operator made them.
     #[must_use]
     pub fn backend(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());

@@ -37,7 +37,7 @@ impl RbacAccess {
         Some(Self { verb, group: path.group, resource: path.resource, namespace: path.namespace })
     }
 
-    /// Returns this access with the verb `create` if it is a `patch` that created the object (`code` is 201).
+    /// Returns the extra `create` permission that a `patch` request needed if it created the object (`code` is 201).
     pub(super) fn implied_by_response(&self, code: StatusCode) -> Option<Self> {
         (self.verb == "patch" && code == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })

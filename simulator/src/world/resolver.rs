@@ -1,4 +1,4 @@
-//! Name resolution for all hosts of a world: static host entries first, then cluster DNS, then Service routing.
+//! Resolves names for all simulated hosts, from static entries or else cluster DNS. Routes Service IPs to endpoints.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! A [`World`] whose containers are simulated too. Its network may be simulated or real.
+//! Defines [`SimWorld`], a simulated Kubernetes cluster with simulated containers, on a simulated or real network.
 
 use std::{io, sync::Arc};
 
@@ -30,7 +30,7 @@ impl SimWorld {
         let _ = self.agents.set(interceptor);
     }
 
-    /// Sets a wrapper for the volumes mounted in agent pods. Only the first call has an effect.
+    /// Sets a function that can wrap or replace each volume of a backup or restore pod. Later calls are ignored.
     pub fn set_volume_wrapper(&self, volume_wrapper: Arc<VolumeWrapper>) {
         let _ = self.volume_wrapper.set(volume_wrapper);
     }

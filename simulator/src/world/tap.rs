@@ -22,7 +22,7 @@ pub struct ClientTap {
 }
 
 impl ClientTap {
-    /// Creates a tap. `die` is called when the interceptor decides to kill the process.
+    /// Creates a wrapper for one process's clients. `die` must kill that process; it runs when `interceptor` says so.
     pub fn new(
         counter: CallCounter,
         interceptor: Arc<dyn Interceptor>,

@@ -1,10 +1,9 @@
 //! A [`Net`] that uses real TCP on loopback addresses (by default a 127.X.0.0/16), in real time.
 //!
-//! Faults act on streams, not packets: a partition stalls reads, and a lost node is a peer that stays silent. Linux
-//! only, because other systems have only 127.0.0.1.
+//! Faults are injected per stream: a partition blocks reads, and a machine that is down never responds. Works only on
+//! Linux, because other systems have no loopback address besides 127.0.0.1.
 //!
-//! Invariants: a host's tasks and connections end with it. Two networks never share an address range, even across
-//! processes.
+//! Killing a host ends its tasks and connections. Each network has its own address range, even across processes.
 
 mod socket;
 
@@ -37,7 +36,7 @@ struct Shared {
     faults: watch::Sender<NetworkFaults>,
     runtime: Handle,
     trace: Trace,
-    /// A socket that reserves the address range for the lifetime of the network.
+    /// A socket that stays bound while this network exists, to keep other networks from using the same address range.
     _claim: Option<UdpSocket>,
 }
 
@@ -252,7 +251,7 @@ impl NetworkFaults {
     }
 }
 
-/// Returns 10,000 host addresses from 127.`range`.0.10, which is more than one machine can use.
+/// Returns 10,000 consecutive addresses, starting at 127.`range`.0.10. No run on one machine needs that many hosts.
 fn host_addresses(range: u8) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(127, range, 0, 10));
     (0..10_000).map(move |index| Ipv4Addr::from(first + index))

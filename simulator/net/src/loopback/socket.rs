@@ -1,6 +1,6 @@
-//! Real TCP sockets that support pausing, partitioning and killing their host.
+//! Wraps real TCP sockets so that they are affected when their simulated host is paused, partitioned or killed.
 //!
-//! Invariants: a task blocked on a socket is woken when the socket is closed or the fault ends.
+//! A task that waits on such a socket is woken when the socket is closed or the fault ends.
 
 use std::{
     collections::BTreeMap,
@@ -116,8 +116,8 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
         open
     }
 
-    /// Polls the socket unless its host is paused or was killed. Stores the waker when pending, because closing a
-    /// socket does not wake the tasks blocked on it.
+    /// Runs `action` on the socket. Returns `Pending` instead if the host is paused, or an error if it was killed.
+    /// Saves the waker of a pending call, because closing a real socket does not wake the tasks that wait on it.
     fn poll<R>(
         &self,
         context: &mut Context<'_>,
@@ -190,8 +190,8 @@ pub(super) fn wrap_stream(
 }
 
 impl LoopbackStream {
-    /// Simulates a write of `length` bytes to a peer whose node was lost: the write is discarded while the node is
-    /// down, and resets the connection once the node is back. Returns `None` if the peer's node was not lost.
+    /// Returns the result of writing `length` bytes if the peer's machine went down during this connection, or else
+    /// `None`. While the machine is down, the write succeeds but is discarded. Afterwards, it fails with a reset.
     fn write_to_lost_peer(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {

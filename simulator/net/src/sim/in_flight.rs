@@ -1,7 +1,7 @@
-//! Tracks the unacknowledged bytes of each TCP connection, to detect ACKs that unblock a sender.
+//! Tracks the unacknowledged bytes of each TCP connection, to tell whether an ACK lets a blocked sender continue.
 //!
-//! After any other ACK, the simulated kernels need not be polled. This matters because half of all packets are ACKs,
-//! and polling every kernel for output is the network's most expensive operation.
+//! This is an optimization. Polling all simulated kernels for outgoing packets is the network's most expensive
+//! operation. It can be skipped after an ACK that unblocks no sender, and half of all packets are ACKs.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -17,7 +17,7 @@ use super::tcp_workarounds::{Connection, sender_connection};
 /// The maximum unacknowledged bytes per connection. turmoil-net has no window scaling.
 const MAX_WINDOW_BYTES: u32 = u16::MAX as u32;
 
-/// The acknowledged and next sequence numbers of one direction of a connection.
+/// The TCP sender's state: the sequence number that the peer has acknowledged, and the next one to be sent.
 #[derive(Clone, Copy)]
 struct SendSequence {
     acknowledged: u32,
@@ -39,7 +39,7 @@ impl InFlightTracker {
         self.0.entry(sender_connection(packet, segment)).or_insert(fresh).next = next;
     }
 
-    /// Records a packet before delivery. Returns whether the receiving kernel may send something in response.
+    /// Records an arriving packet. Returns `false` if no reply can follow: it is a pure ACK that unblocks no sender.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = sender_connection(packet, segment);

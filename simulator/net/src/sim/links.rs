@@ -15,8 +15,8 @@ use turmoil_net::{Packet, Transport};
 
 use super::{in_flight::is_pure_ack, retransmission::RetransmitTimers};
 
-/// Whether the packet is a pure ACK, which has no latency. Half of all packets are ACKs and only the kernel sees them,
-/// so delaying them would be wasted work.
+/// Whether `packet` is a pure ACK (one without data), which is delivered instantly. Programs never see ACKs, so
+/// simulating latency for them, half of all packets, would waste CPU time.
 fn has_no_latency(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if is_pure_ack(segment))
 }
@@ -48,7 +48,7 @@ pub(super) struct Links {
     cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
-    /// The addresses of lost nodes. A subset of `silent`, the addresses whose packets are dropped.
+    /// The addresses of hosts whose machine is down. Each is also in `silent`, so packets to and from it are dropped.
     lost: BTreeSet<IpAddr>,
 }
 
@@ -97,8 +97,8 @@ impl Links {
         self.sent += 1;
     }
 
-    /// Samples a latency in whole milliseconds. tokio's timers round up to 1 ms, so this rounds randomly to preserve
-    /// the mean: 0.3 ms becomes 1 ms for 30 % of packets and 0 for the rest.
+    /// Returns a random packet latency in whole milliseconds, the resolution of tokio's timers. Rounding is random, so
+    /// that the mean is preserved: 0.3 ms becomes 1 ms with a probability of 30 %, and 0 ms otherwise.
     fn sample_latency(&mut self) -> Duration {
         let drawn = self.random.random_range(self.latency.min..=self.latency.max);
         let whole = Duration::from_millis(u64::try_from(drawn.as_millis()).unwrap_or(u64::MAX));
@@ -125,8 +125,8 @@ impl Links {
         self.in_flight.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Holds packets from `from` to `to` until [`Links::heal`]. Packets already in flight are held too, which preserves
-    /// their order.
+    /// Starts a one-way partition: packets from `from` to `to` are queued until [`Links::heal`]. Packets that are
+    /// already in flight are queued too, so that all packets stay in order.
     pub(super) fn partition(&mut self, from: IpAddr, to: IpAddr) {
         let held = self.cut.entry((from, to)).or_default();
         let is_hit = |packet: &Packet| (packet.src, packet.dst) == (from, to);
@@ -135,7 +135,7 @@ impl Links {
         self.in_flight.retain(|_, packet| !is_hit(packet));
     }
 
-    /// Ends a partition. Held packets are sent at TCP's next retransmission time.
+    /// Ends the partition from `from` to `to`. The packets that it blocked are sent when TCP would retransmit them.
     pub(super) fn heal(&mut self, now: Instant, from: IpAddr, to: IpAddr) {
         for (lost, packet) in self.cut.remove(&(from, to)).unwrap_or_default() {
             match self.retransmission.schedule_retransmit(now, lost, &packet) {
@@ -179,7 +179,7 @@ impl Links {
             && self.retransmission.is_empty()
     }
 
-    /// Clears the faults of a released address and makes it unreachable. Packets that it already sent still arrive.
+    /// Makes `ip` unreachable and clears its faults, when its host is removed. Packets already sent from `ip` arrive.
     pub(super) fn release_address(&mut self, ip: IpAddr) {
         let concerns = |(from, to): &Direction| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));

@@ -1,9 +1,9 @@
 //! The simulated network: TCP state machines connected by simulated links, in virtual time.
 //!
-//! All hosts share one paused current-thread runtime.
+//! All hosts run on one single-threaded tokio runtime with a paused clock, which skips ahead whenever all tasks wait.
 //!
-//! Invariants: the network does work only when a packet arrives or a socket changes, so idle time is free. The same
-//! seed gives the same packets at the same times.
+//! The network runs only when a packet arrives or a socket changes, so simulated idle time costs no CPU time. A given
+//! seed always produces the same packets at the same times.
 
 mod in_flight;
 mod links;
@@ -46,7 +46,7 @@ use task_tracker::TaskTracker;
 #[derive(Clone, Copy, Debug)]
 pub struct SimNetOptions {
     pub latency: Latency,
-    /// The maximum number of hosts at a time. The cost of each packet grows with this number.
+    /// The number of IP addresses, which limits how many hosts can exist at once. More addresses slow the simulation.
     pub addresses: u16,
 }
 
@@ -105,7 +105,7 @@ impl SimNet {
         Self { shared: Arc::new(shared), options }
     }
 
-    /// Adds runtime hooks that track which host each task belongs to. `also` runs before every poll.
+    /// Adds hooks to a tokio runtime `builder` to track each task's host. `also` is called before each poll of a task.
     #[cfg(tokio_unstable)]
     pub fn add_task_hooks(&self, builder: &mut Builder, also: impl Fn() + Send + Sync + 'static) {
         let tracker = || self.shared.tracker.clone();
@@ -136,14 +136,14 @@ impl SimNet {
         drop(self.shared.switch.lock().take());
     }
 
-    /// Returns the number of live tasks of `host`, including those from before it was last killed.
+    /// Counts the tasks on `host` that have not ended, including leaked tasks from before the host was last killed.
     #[must_use]
     pub fn live_tasks(&self, host: HostId) -> usize {
         self.shared.tracker.live_task_count(host)
     }
 
-    /// Returns the tasks that outlived their host. Aborted tasks are included until the runtime next runs and drops
-    /// them.
+    /// Finds leaked tasks: those still alive although their host was killed. A task that was just aborted also counts,
+    /// until the runtime has run again and dropped it.
     #[must_use]
     pub fn leftovers(&self) -> Vec<LeakedTasks> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
@@ -162,7 +162,7 @@ impl SimNet {
         self.shared.with_switch(|switch| switch.links.packets_sent())
     }
 
-    /// Returns the total number of task polls, which is the best measure of a simulation's cost.
+    /// Returns how many times tasks have been polled in total, as a measure of the simulation's CPU cost.
     #[must_use]
     pub fn poll_count(&self) -> u64 {
         self.shared.tracker.poll_count()
@@ -203,7 +203,7 @@ impl SimNet {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 
-    /// Returns the host's simulated kernel, and the [`Boot`] that will own the sockets that the calling task opens.
+    /// Returns the simulated kernel of `host`, and the [`Boot`] (one run of the host) that a new socket will belong to.
     fn kernel_and_boot(&self, host: HostId) -> (KernelId, Boot) {
         let boot = match self.shared.tracker.current_boot() {
             Some(boot) if boot.host == host => boot,

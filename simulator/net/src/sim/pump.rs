@@ -16,7 +16,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Shared;
 
-/// Wakes the task that moves packets. That task runs after all other ready tasks, so their writes form one batch.
+/// Wakes the task that moves packets between hosts. Other ready tasks run first, so their writes are sent in one batch.
 #[derive(Default)]
 pub(super) struct PumpWaker {
     set: AtomicBool,
@@ -36,7 +36,7 @@ impl PumpWaker {
 pub(super) struct PacketPump {
     shared: Arc<Shared>,
     arrival: Pin<Box<Sleep>>,
-    /// Whether the pump has yielded so that tasks can process the packets just delivered.
+    /// Whether packet forwarding has already yielded once, to let tasks read the packets that were just delivered.
     waited: bool,
 }
 
@@ -45,8 +45,8 @@ impl PacketPump {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
-    /// Delivers and forwards packets once, and returns when to wake next. Returns `None` if the pump should only yield,
-    /// so that the other ready tasks can write their replies before the ACKs are sent.
+    /// Delivers the packets that are due and sends outgoing ones. Returns when to run next, or `None` to run again
+    /// right after yielding. Yielding lets the receiving tasks write their replies before the ACKs are sent.
     fn move_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {

@@ -1,7 +1,7 @@
-//! Models TCP retransmission backoff after a network partition heals.
+//! Models the delay until TCP retransmits the packets that a network partition blocked.
 //!
-//! The timeout doubles with each attempt, up to two minutes (RFC 6298, section 5.5), so a connection can stall about as
-//! long again as the partition lasted. Later packets on that connection wait too; new connections do not.
+//! The timeout doubles with each attempt, up to two minutes (RFC 6298, section 5.5). After a partition heals, an
+//! existing connection may thus stay stalled for up to the partition's duration. New connections work immediately.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
@@ -20,13 +20,13 @@ const INITIAL_SYN_RTO: Duration = Duration::from_secs(1);
 /// The maximum retransmission timeout (Linux's `TCP_RTO_MAX`).
 const MAX_RTO: Duration = Duration::from_secs(120);
 
-/// The next retransmission time of each stalled connection, keyed by the sending end.
+/// The time of the next TCP retransmission for each stalled connection, keyed by (sender, receiver) address.
 #[derive(Default)]
 pub(super) struct RetransmitTimers(BTreeMap<Connection, Instant>);
 
 impl RetransmitTimers {
-    /// Stalls the connection of `packet` until TCP's next retransmission, and returns that time. A partition blocked
-    /// the packet from `lost` until `now`. Returns `None` for a pure ACK or a non-TCP packet, which need not wait.
+    /// Returns when TCP retransmits `packet`, which a partition blocked from time `lost` until `now`. The packet's
+    /// connection is stalled until then. Returns `None` for a pure ACK or a non-TCP packet: those are not delayed.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,

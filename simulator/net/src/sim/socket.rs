@@ -1,7 +1,7 @@
-//! Wrappers for turmoil-net's sockets that tie each one to a host, until that host is killed.
+//! Wraps turmoil-net's simulated sockets, so that each socket belongs to one host and fails once that host is killed.
 //!
-//! Invariants: the socket's kernel is made current before every call, including in `Drop`. File descriptors start at 1
-//! in every kernel, so a call under the wrong kernel would silently use another host's socket.
+//! turmoil-net has one kernel per host, and each kernel numbers file descriptors from 1. The wrappers therefore select
+//! the socket's kernel before every call, even in `Drop`. Otherwise a call could use another host's socket.
 
 use std::{
     future::{Future, poll_fn},
@@ -21,7 +21,7 @@ use crate::{
     hosts::{Boot, RunState},
 };
 
-/// A turmoil-net socket or connect future, bound to one host's kernel.
+/// A turmoil-net socket, or a future that is connecting one, together with the simulated kernel that owns it.
 pub(super) struct KernelSocket<S> {
     shared: Arc<Shared>,
     kernel: KernelId,
@@ -66,8 +66,8 @@ impl<S> Drop for KernelSocket<S> {
 }
 
 impl Shared {
-    /// Returns `Ready` if the tasks of `boot` may connect or bind. Returns `Pending` while the host is paused. Once the
-    /// host is killed, returns `Pending` forever rather than an error, so that a leaked task does not retry in a loop.
+    /// Polls until a task of `boot` (one run of a host) may open a socket. Pending while the host is paused. Pending
+    /// forever once the host is killed, because an error could make a leaked task retry in a busy loop.
     fn poll_can_open(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             RunState::Open => Poll::Ready(()),

@@ -115,8 +115,8 @@ impl Switch {
         }
     }
 
-    /// Resets all connections of the killed host at `ip`. Peers get a RST after the usual latency, unless the whole
-    /// node was lost.
+    /// Resets all connections of the killed host at `ip`. With [`Death::Process`], each peer receives a RST after the
+    /// usual latency. With [`Death::Node`], the peers receive nothing.
     pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, death: Death) {
         self.flush_packets(now);
         if death == Death::Node {

@@ -1,8 +1,8 @@
-//! Tracks the [`Boot`] (one run of a host, from start to kill) that each tokio task belongs to.
+//! Tracks which [`Boot`] (one run of a host, from start to kill) each tokio task belongs to.
 //!
-//! A task inherits the boot of the task that spawned it. tokio's task hooks also see the tasks that libraries spawn
-//! (hyper's connections, kube's reconciles), so their connections are attributed to the right boot, and tasks that
-//! outlive their host can be counted.
+//! A new task belongs to the same boot as the task that spawned it. The tracking uses tokio's task hooks, so it also
+//! covers tasks spawned inside libraries such as hyper and kube. It serves to assign each connection to a boot, and to
+//! count the tasks that are still alive after their host was killed.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -17,7 +17,7 @@ use tokio::task::Id;
 
 use crate::{HostId, hosts::Boot};
 
-/// An identity hasher for task IDs, which are already unique.
+/// A hasher that uses a task ID as its own hash, since task IDs are already unique.
 #[derive(Default)]
 struct TaskIdHasher(u64);
 
@@ -47,12 +47,12 @@ struct TrackerState {
 pub(super) struct TaskTracker(Arc<Mutex<TrackerState>>);
 
 impl TaskTracker {
-    /// Returns the [`Boot`] that the running task belongs to, or `None` if the task is not on a host.
+    /// Returns the [`Boot`] (one run of a host) that the current task belongs to, or `None` for a task without a host.
     pub(super) fn current_boot(&self) -> Option<Boot> {
         self.0.lock().current
     }
 
-    /// Runs `action` so that the tasks that it spawns belong to `boot`.
+    /// Runs `action`, and assigns any task that `action` spawns to `boot` (one run of a host).
     pub(super) fn with_boot<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
@@ -65,7 +65,7 @@ impl TaskTracker {
         self.0.lock().tasks.values().copied().collect()
     }
 
-    /// Returns the number of live tasks of `host`, including those from before it was last killed.
+    /// Counts the tasks on `host` that have not ended, including leaked tasks from before the host was last killed.
     pub(super) fn live_task_count(&self, host: HostId) -> usize {
         self.0.lock().tasks.values().filter(|boot| boot.host == host).count()
     }

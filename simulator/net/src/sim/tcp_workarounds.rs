@@ -1,6 +1,6 @@
-//! Workarounds for TCP behavior that turmoil-net 0.1 lacks and that hosts could notice.
+//! Adds TCP behavior that programs rely on but that turmoil-net 0.1, the simulated TCP stack, does not implement.
 //!
-//! Inspects every packet to track closed sockets and half-open connections. Stale entries are pruned periodically.
+//! Inspects every packet to track closed sockets and half-open connections, and periodically drops stale records.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,11 +15,11 @@ pub(super) type Connection = (SocketAddr, SocketAddr);
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ArrivalAction {
     Deliver,
-    /// Reset both ends, as Linux does for data sent to a closed socket. turmoil-net would acknowledge and discard the
-    /// data, so the sender would never notice.
+    /// The packet carries data for a closed socket, so reset both ends of the connection, as Linux does. Without this,
+    /// turmoil-net would acknowledge and discard the data, and the sender would never see an error.
     ResetBoth(Connection),
-    /// Deliver this ACK before the packet, which is a RST for a half-open connection. The ACK completes the handshake,
-    /// so the listener accepts the connection and sees it fail. Otherwise turmoil-net would leak the connection's port.
+    /// The arriving packet resets a half-open connection, for which turmoil-net would leak the port. To avoid the leak,
+    /// first deliver this ACK, which completes the handshake. The listener then accepts a connection that fails.
     AckFirst(Packet),
 }
 
@@ -27,9 +27,9 @@ pub(super) enum ArrivalAction {
 pub(super) struct TcpWorkarounds {
     closed: BTreeSet<Connection>,
     prune_at: usize,
-    /// Connections that received a SYN and have not answered it yet.
+    /// The connections whose local end has received a SYN but has not yet sent a SYN-ACK.
     unanswered: BTreeSet<Connection>,
-    /// Connections that sent a SYN-ACK, with the ACK number that completes the handshake.
+    /// Maps each connection that has sent a SYN-ACK to the acknowledgment number that will complete its handshake.
     handshakes: BTreeMap<Connection, u32>,
 }
 
@@ -64,20 +64,20 @@ impl TcpWorkarounds {
         ArrivalAction::Deliver
     }
 
-    /// Whether `packet` is a RST for a connection whose SYN has not been answered yet. The caller must first let the
-    /// kernel send its SYN-ACK, because [`TcpWorkarounds::on_arrival`] needs it to complete the handshake.
+    /// Whether `packet` resets a connection whose receiver has not yet sent its SYN-ACK. If so, let the kernel send the
+    /// SYN-ACK before calling [`TcpWorkarounds::on_arrival`], which builds the handshake's final ACK from it.
     pub(super) fn is_early_reset(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = sender_connection(packet, segment);
         segment.flags.rst && self.unanswered.contains(&(local, peer))
     }
 
-    /// Records that all kernels have flushed their output, so every SYN has been answered.
+    /// Forgets all unanswered SYNs. Call this after every kernel has sent its pending packets, including its SYN-ACKs.
     pub(super) fn on_flush(&mut self) {
         self.unanswered.clear();
     }
 
-    /// Records that a process closed its socket. Returns whether [`TcpWorkarounds::prune`] is due.
+    /// Records that a process closed its socket. Returns whether the caller should now run [`TcpWorkarounds::prune`].
     pub(super) fn on_close(&mut self, connection: Connection) -> bool {
         self.closed.insert(connection);
         self.closed.len() > self.prune_at
@@ -89,7 +89,7 @@ impl TcpWorkarounds {
         self.prune_at = 256 + 2 * self.closed.len();
     }
 
-    /// Whether this end sent a SYN-ACK and is waiting for the final ACK.
+    /// Whether the local end of `connection` has sent a SYN-ACK and still waits for the ACK that ends the handshake.
     pub(super) fn is_half_open(&self, connection: &Connection) -> bool {
         self.handshakes.contains_key(connection)
     }

@@ -1,5 +1,5 @@
-//! The playground's API endpoint: a proxy for the simulated API server that adds port forwarding, and explains what
-//! the playground cannot do. Simulated runs do not use it.
+//! The server that kubectl connects to under `simulator playground`; no other command uses it. It proxies requests to
+//! the simulated API server, adds port forwarding, and returns helpful errors for unsupported features.
 
 use std::{
     convert::Infallible,
@@ -33,7 +33,7 @@ type ResponseBody = Either<Incoming, Full<Bytes>>;
 #[derive(Clone)]
 pub(super) struct ApiEndpoint {
     sim: SimWorld,
-    /// Hands in-memory connections to the API server.
+    /// The channel for opening a connection to the simulated API server: send it one end of an in-memory stream.
     api_server: mpsc::UnboundedSender<Stream>,
 }
 
@@ -111,15 +111,15 @@ impl ApiEndpoint {
     }
 }
 
-/// Whether the request has an `Origin`, or a `Host` that is neither an IP address nor `localhost`. The endpoint has no
-/// authentication, and a web page can reach a loopback address by WebSocket or by DNS rebinding.
+/// Whether a web page may have sent the request: it has an `Origin` header, or its `Host` is not an IP address or
+/// `localhost`. Pages can reach this unauthenticated loopback server through WebSockets or DNS rebinding.
 fn may_come_from_web_page(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let is_address = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
     headers.contains_key(header::ORIGIN) || !is_address
 }
 
-/// Adds a warning for kubectl to print when a pod is created. Most pods cannot start, and their error does not say why.
+/// Adds a warning to a pod creation response: only etcd and backup pods can run here. Other pods fail with no hint why.
 fn warn_about_new_pod(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
         "299 - \"pods in the playground can run only etcd and backup agents; {USE_SHELL_HINT}\""

@@ -1,7 +1,7 @@
 //! Port forwarding to simulated pods, with the kubelet's WebSocket protocol `v4.channel.k8s.io`.
 //!
-//! The first byte of each message is its channel. A port has a data channel and an error channel. The server's first
-//! message on each is the port number.
+//! Each forwarded port has two channels, for data and for errors. The first byte of a message names its channel. The
+//! server starts each channel with a message that holds the port number.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -63,7 +63,7 @@ pub(super) fn accept(
     response.map_err(|error| ApiError::new(500, "InternalError", error.to_string()))
 }
 
-/// Returns the `Sec-WebSocket-Accept` value. Fails unless the client offers [`PROTOCOL`]; kubectl offers only SPDY.
+/// Returns the `Sec-WebSocket-Accept` header value. Fails for clients without [`PROTOCOL`], such as kubectl (SPDY).
 fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
@@ -87,7 +87,7 @@ fn parse_port(query: &str) -> Result<u16, ApiError> {
     }
 }
 
-/// Starts a connection to the pod from its node, which NetworkPolicies do not block.
+/// Starts connecting to a pod's `port`. The connection comes from the pod's node, so NetworkPolicies do not block it.
 fn connect_to_pod(
     sim: &SimWorld,
     namespace: &str,
@@ -157,8 +157,8 @@ async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
     }
 }
 
-/// Closes the socket and reads any remaining data. Unread data would cause a TCP reset, which can discard the last
-/// message.
+/// Closes the WebSocket, then reads until the client closes it too. Dropping a socket with unread data sends a TCP
+/// reset, which could make the client miss the last message.
 async fn close_and_drain(mut socket: Socket) {
     let _ = socket.close(None).await;
     while let Some(Ok(_)) = socket.next().await {}
