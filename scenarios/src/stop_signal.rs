@@ -1,7 +1,7 @@
 //! Graceful shutdown on SIGINT and SIGTERM.
 //!
-//! The first signal only sets a flag, so that findings can be saved. Another signal more than a second later exits
-//! immediately.
+//! The first signal only sets a flag, so that the program can save the failures found so far. A second signal exits the
+//! process immediately, unless it arrives within a second of the first.
 
 use std::{
     fmt, io,
@@ -17,13 +17,13 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-/// Environment variable that tells a real-time run to exit when its parent process does.
+/// The environment variable that makes a child process running a scenario exit when its parent process exits.
 pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 
 /// A process killed by signal N has the shell exit code 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
-/// Signals within this period count as one, because the `timeout` command signals a process and then its process group.
+/// Signals within this period count as one. The `timeout` command sends two: to the process and to its process group.
 const DEBOUNCE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.

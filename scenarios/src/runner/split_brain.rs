@@ -1,7 +1,7 @@
-//! Detects split brain: a member that lost its data and bootstrapped an empty cluster with the same IDs.
+//! Detects split brain: a member that lost its data and bootstrapped a new, empty cluster with the same IDs.
 //!
-//! Unlike a scale-down, this makes the member's applied index go backwards. Its member list is removed from
-//! observations, so that checks and the timeline do not take it for the real membership.
+//! Such a member lists only itself, as after a scale-down to one, but its applied index has also gone backwards. Its
+//! member list is removed from observations, so that checks and the timeline do not mistake it for the real one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use chaos::Observation;
 
 #[derive(Default)]
 pub(super) struct SplitBrainDetector {
-    /// UID of the EtcdCluster.
+    /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
     of: Option<String>,
-    /// By pod UID, each member's applied index when its member list last included peers. A quorum recovery also lowers
-    /// the index, but it creates a new pod and so raises no false alarm.
+    /// Each member's applied index when it last listed other members, by pod UID. A drop in the index signals split
+    /// brain. A quorum recovery lowers the index too, but is not flagged because it uses a new pod.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
     found: BTreeSet<u64>,

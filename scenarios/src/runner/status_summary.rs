@@ -54,7 +54,7 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 }
 
 impl ScenarioRun<'_> {
-    /// Returns the unhealthy conditions and recent warnings, as of the first invariant violation if there was one.
+    /// Returns the unhealthy conditions and recent warning events. After a violation, returns those saved at that time.
     pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(summary) = &self.status_at_violation {
             return summary.clone();

@@ -1,5 +1,5 @@
-//! Tracks the faults that a run did not really test, so that a passing run can report them. Such a fault never
-//! triggered, found no target, was healed immediately, or had no expectation after it.
+//! Tracks the faults that a run did not test, so that a passing run can report them. A fault is untested if it never
+//! started, found no member to hit, was ended immediately, or was not followed by an expectation.
 
 use chaos::faults::Fault;
 
@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks `expectation` and marks all earlier faults as tested. `Expectation::NoViolation` does not mark them,
-    /// because it does not wait for a fault to take effect.
+    /// Checks `expectation`, and if it passes, marks all earlier faults as tested. `Expectation::NoViolation` is the
+    /// exception: it returns without waiting, so the faults may not have had any effect yet.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
@@ -40,7 +40,7 @@ impl ScenarioRun<'_> {
         })
     }
 
-    /// Records the faults that `heal everything` cancels or ends before they can take effect.
+    /// Marks as untested the faults that `heal everything` cuts short: those not yet started, and those just started.
     pub(super) fn record_cancelled_faults(&mut self) {
         let young = self.faults.faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
         self.unchecked_faults.retain(|fault| !young.contains(fault));
@@ -48,7 +48,7 @@ impl ScenarioRun<'_> {
         self.record_untested(young, UntestedReason::LastedNoTime);
     }
 
-    /// Records a fault that found no target. Does nothing in a soak run, to keep memory bounded.
+    /// Marks as untested a fault that found no member to hit. Skipped in long soak runs, to limit memory use.
     pub(super) fn record_missed_fault(&mut self, fault: &Fault) {
         if !self.skips_unsupported {
             self.record_untested(vec![fault.to_string()], UntestedReason::HitNobody);

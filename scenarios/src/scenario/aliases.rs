@@ -2,7 +2,7 @@
 
 use chaos::faults::all_definitions;
 
-/// Each canonical pattern (except those of faults) with its alias. An alias has the same slots in the same order.
+/// Pairs of a current line pattern and its older wording, with the same placeholders in order. Faults are not listed.
 static ALIASES: &[(&str, &str)] = &[
     // Heading
     ("inject the bug <name>", "an operator with the bug <name>"),
@@ -96,7 +96,7 @@ pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
     ALIASES.iter().copied().chain(faults)
 }
 
-/// Returns the older wording of a printed sentence, if it has one.
+/// Rewrites a scenario line into the older syntax that the parser still accepts. Returns `None` if there is none.
 pub(crate) fn older_wording(sentence: &str) -> Option<String> {
     let matches = aliases()
         .filter_map(|(form, alias)| Some((form.len(), rewrite_as_alias(sentence, form, alias)?)));

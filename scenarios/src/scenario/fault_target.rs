@@ -13,15 +13,15 @@ use super::{
     state::ensure,
 };
 
-/// Tracks which fault targets can exist at each line of a scenario.
+/// Rejects faults whose target cannot exist at that line of the scenario, such as member 5 of a three-member cluster.
 pub(super) struct TargetValidator {
-    /// Upper bound on the number of pods. `None` (unknown) after an action or fault that might add a pod.
+    /// The most member pods that can exist at this line. `None` once an action or fault may have added more.
     pub(super) pods: Option<u32>,
     pub(super) has_zones: bool,
 }
 
 impl TargetValidator {
-    /// Validates the next instruction's fault target, if any, and updates the pod bound.
+    /// Checks that the target of a fault instruction can exist. Also updates the maximum possible number of pods.
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(action))

@@ -1,10 +1,10 @@
-//! Builds a fault from the slot values of its sentence.
+//! Builds a fault from the values in a scenario line, such as the target member and the duration.
 
 use chaos::faults::Fault;
 
 use super::slot::Value;
 
-/// Returns the fault `kind` with `values` as its arguments, or `None` if a value has a type that faults do not take.
+/// Returns a copy of the fault `kind` with its arguments set to `values`. Returns `None` if a value has the wrong type.
 pub(super) fn fill_slots(kind: Fault, values: &[Value]) -> Option<Fault> {
     let mut fault = kind;
     let slots = kind.definition().words.split(' ').filter(|word| word.starts_with('<'));

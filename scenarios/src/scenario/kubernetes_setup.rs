@@ -20,7 +20,7 @@ pub struct KubernetesSetup {
     pub environment: Environment,
 }
 
-/// Returns the sentence for a volume topology, or `None` if every node can mount every volume.
+/// Returns the scenario line that declares the volume topology `reach`, or `None` for the default, which needs no line.
 #[must_use]
 pub fn volume_topology_sentence(reach: VolumeTopology) -> Option<&'static str> {
     match reach {

@@ -30,7 +30,7 @@ pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, 
     match_sentence_or_alias(words, |sentence| sentence.places.contains(&place))
 }
 
-/// Tries the canonical sentences before the aliases, so that an alias cannot change the meaning of a valid line.
+/// Matches `words` against the current patterns first, then the older wordings, so a current pattern always wins.
 fn match_sentence_or_alias(
     words: &[Word],
     is_allowed: impl Fn(&Sentence) -> bool,
@@ -65,7 +65,7 @@ fn match_first_sentence(
     Err(best)
 }
 
-/// Returns the mismatch that is further into the line. If both are at the same word, merges what they expect.
+/// Returns the parse error that occurs later in the line. Errors at the same word are merged into one.
 fn furthest_mismatch(mut best: Mismatch, other: Mismatch) -> Mismatch {
     match other.at.cmp(&best.at) {
         std::cmp::Ordering::Less => best,
@@ -127,8 +127,8 @@ fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Val
     Ok(values)
 }
 
-/// Builds the error for words at index `at` that are not a valid value for `slot`. If they start like a two-word member
-/// target, such as `the leader`, the error points to the second word.
+/// Builds the error for an invalid value of the placeholder `slot`, found at `words[at]`. If the first word is a valid
+/// start of a member target, such as `the` in `the leader`, the error points to the next word instead.
 fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
     let second = match first.as_deref() {

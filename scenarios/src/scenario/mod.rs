@@ -66,8 +66,8 @@ pub struct Scenario {
     pub traffic: Option<Traffic>,
     /// The Kubernetes environment: topology, installed add-ons and existing objects.
     pub surroundings: KubernetesSetup,
-    /// Whether the scenario is unscripted: actions may overlap freely, impossible ones are skipped, and general checks
-    /// ([`Oracle`]) replace exact expectations.
+    /// Whether the scenario is `unscripted`, as randomly generated ones are. Its actions may overlap, and impossible
+    /// actions are skipped. The outcome is judged by [`Oracle`] checks, which hold for any sequence of actions.
     pub unscripted: bool,
     pub steps: Vec<Step>,
     /// Expectations that are checked after the last step.
@@ -79,7 +79,7 @@ impl Scenario {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
 
-    /// Whether the scenario's `FILL_DATABASE` actions write more than 512 MiB in total, which is half of a 1 GiB quota.
+    /// Whether the scenario writes over 512 MiB of filler data (half of a 1 GiB quota), and so needs a larger quota.
     pub(crate) fn writes_much(&self) -> bool {
         let mebibytes = self.instructions().map(|it| match it {
             Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
@@ -150,13 +150,13 @@ pub enum Expectation {
     BackupNames { text: String, within: Span },
     /// The in-place restore completes. Client traffic then resumes.
     Restored { within: Span },
-    /// The cluster's status shows that the point-in-time recovery target has been archived.
+    /// The cluster's status shows that continuous backup has stored all writes up to the recorded restore target.
     MomentStored { within: Span },
-    /// Every key in the point-in-time recovery target is readable, unless clients have overwritten it since.
+    /// Every key saved by `record a restore target` exists, with its saved value or a value that a client wrote later.
     MomentReadable,
-    /// One more restore test (drill) passes.
+    /// The status reports one more successful drill (a scheduled test restore of the latest backup).
     Drilled { within: Span },
-    /// If `admitted`, the EtcdUser can access its own keys and no others. Otherwise it can access no keys.
+    /// Checks the EtcdUser's access: to only its own keys if `admitted` is true, and to no keys if it is false.
     Tenant { admitted: bool, within: Span },
     /// Everything written before the last backup was requested is readable.
     BackupReadable,
@@ -170,7 +170,7 @@ pub enum Expectation {
     OwnUntouched,
     /// No invariant was violated at any time so far.
     NoViolation,
-    /// A general check that must hold at the end of an unscripted scenario, whatever the user did before.
+    /// A check at the end of an unscripted (randomly generated) scenario. It must pass whatever actions came before.
     Oracle { oracle: Oracle, within: Span },
 }
 

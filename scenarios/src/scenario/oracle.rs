@@ -4,11 +4,11 @@ use std::fmt;
 
 use crate::inputs::Yaml;
 
-/// An expectation that an unscripted scenario checks after all faults are healed.
+/// A check that must pass whatever actions and faults came before. Used at the end of randomly generated scenarios.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oracle {
-    /// The cluster recovers: all members agree and a new client can write. The check also passes if all copies of the
-    /// data are lost, or if a status condition says that the restore was rejected.
+    /// The cluster recovers: all members agree and a new client can write. The check is skipped if recovery is
+    /// impossible, because all copies of the data are lost or the operator rejected the restore.
     Recovers,
     /// The cluster is Ready with its current spec, or a status condition says that the spec was rejected.
     Converges,

@@ -40,7 +40,7 @@ fn leading_comment(text: &str) -> Vec<String> {
     comments.map(|line| line.trim().to_owned()).collect()
 }
 
-/// Drops an optional colon after `step` or `finally`, which users add by analogy with `traffic:`.
+/// Removes the colon from `step:` or `finally:`. Users often add one, because the `traffic:` line has a colon.
 fn strip_section_colon(mut words: Vec<Word>) -> Vec<Word> {
     let begins = |word: &Word| {
         let heads = ["step", "finally"];
@@ -80,7 +80,7 @@ struct ScenarioParser<'a> {
     surroundings: KubernetesSetup,
     steps: Vec<Step>,
     finally: Vec<Expectation>,
-    /// Each instruction with its line, for validating their order.
+    /// Every instruction parsed so far, with its source line. Used at the end to check that their order is valid.
     instructions: Vec<(Instruction, SourceLine<'a>)>,
     step_lines: Vec<SourceLine<'a>>,
     diagnostics: Vec<Diagnostic>,
@@ -127,7 +127,7 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    /// Switches section even though the `step` or `finally` line is invalid, so that later lines cause no extra errors.
+    /// Enters the section that an invalid `step` or `finally` line meant to start, so that later lines still parse.
     fn enter_section_after_error(&mut self, line: &SourceLine<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();

@@ -5,7 +5,7 @@ use std::fmt;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScenarioOptions {
     pub seed: Option<u64>,
-    /// Name of the planted bug to apply to the operator.
+    /// The name of a deliberate bug to inject into the operator, to test that the checks detect the bug.
     pub planted: Option<String>,
     /// The text of the `known to fail` line, which says where the failure is documented.
     pub known: Option<String>,

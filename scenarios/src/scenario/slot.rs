@@ -1,4 +1,4 @@
-//! Parses and validates the values in a sentence's slots: numbers, durations, versions and names.
+//! Parses and validates the values of placeholders ("slots") in scenario lines, such as `<size>` or `<duration>`.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::inputs::{Yaml, placeholder};
 const NUMBER_WORDS: [&str; 11] =
     ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"];
 
-/// The parsed value of a slot in a sentence pattern.
+/// The parsed value of one placeholder in a scenario line, such as the `3` that matches `scale to <size>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     Number(u32),
@@ -26,7 +26,7 @@ pub enum Value {
     /// A name or a title.
     Text(String),
     Member(FaultTarget),
-    /// The position of a call in a sequence, such as `next` or `2nd`.
+    /// Which upcoming operator call a fault applies to, such as the `next` or the `2nd`.
     Nth(Occurrence),
     /// A call that the operator makes to etcd or Kubernetes.
     Call(OperatorCall),
@@ -61,7 +61,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Returns how many of `words` the slot consumes. A duration may have its unit as a separate word: `60 s`.
+/// Returns how many of `words` make up the value of the placeholder `slot`. For example, `60 s` takes two words.
 pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
@@ -157,7 +157,7 @@ fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
     }
 }
 
-/// A suffix for a role such as `leader`. It lets the fault hit any member if no member has that role.
+/// The words `or any member`, as in `the leader or any member`: if no member has the role, the fault hits any member.
 const ANY_MEMBER_SUFFIX: [&str; 3] = ["or", "any", "member"];
 
 fn has_any_member_suffix(words: &[Word]) -> bool {

@@ -1,7 +1,7 @@
-//! Tracks the expected cluster state while a scenario is parsed or generated, and rejects instructions that are invalid
-//! in that state. Each user action's definition holds the rules for that action.
+//! Tracks the cluster state that a scenario's lines imply, while the scenario is parsed or generated. Rejects a line
+//! that is invalid in that state, such as scaling before creation. Each `ActionDefinition` holds its own rule.
 //!
-//! Invariant: instructions are rejected only if they could pass neither in simulation nor on a real cluster.
+//! Invariant: a line is rejected only if it would fail both in simulation and on a real cluster.
 
 use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, VolumeRetention};
 
@@ -12,14 +12,14 @@ pub(super) fn ensure(condition: bool, why: &str) -> Result<(), String> {
     if condition { Ok(()) } else { Err(why.to_owned()) }
 }
 
-/// A scenario's progress towards a target for point-in-time recovery.
+/// How far a scenario has got in preparing a point-in-time restore. The variants are in the order of those steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RestoreTargetStage {
-    /// Continuous backup is enabled.
+    /// Continuous backup is enabled, but no restore target has been recorded yet.
     Followed,
     /// The cluster's keys were recorded as the restore target.
     Noted,
-    /// The backup store covers the restore target.
+    /// The cluster's status has confirmed that the recorded restore target is in the backup store.
     Stored,
 }
 
@@ -30,7 +30,7 @@ pub struct ScenarioState {
     traffic: bool,
     /// Desired member count, or `None` while the cluster does not exist.
     pub size: Option<u32>,
-    /// The smallest desired size since the cluster was last expected to be healthy.
+    /// The smallest desired member count since the last `expect N members within ...` line, or since the start.
     pub least: u32,
     pub version: EtcdVersion,
     /// Desired volume size in GiB.
@@ -38,12 +38,12 @@ pub struct ScenarioState {
     created: bool,
     /// Desired size of the second EtcdCluster, once it exists.
     pub beside: Option<u32>,
-    /// Number of external members, once the user has started any.
+    /// The number of etcd members that run outside the operator's control. `None` if the user has never started any.
     pub elsewhere: Option<u32>,
-    /// Whether the cluster has joined an external etcd cluster, and the user has not yet approved removing its members.
+    /// Whether the cluster has joined an external etcd cluster whose original members are still part of it.
     pub guest: bool,
     pub paused: bool,
-    /// Whether an earlier action saved an approval annotation, so that a later action can apply it.
+    /// Whether the scenario has run `save the approval command`, which `run the saved approval command` requires.
     pub noted: bool,
     /// A backup was requested.
     pub backed_up: bool,
@@ -51,19 +51,19 @@ pub struct ScenarioState {
     pub has_drills: bool,
     /// An in-place restore was requested.
     pub goes_back: bool,
-    /// Progress towards a point-in-time recovery target; `None` until continuous backup is enabled.
+    /// How far the scenario has prepared a point-in-time restore. `None` until continuous backup is enabled.
     pub moment: Option<RestoreTargetStage>,
-    /// Kubernetes objects that the user owns.
+    /// The Kubernetes objects that the user has created, such as ConfigMaps. The operator must leave them unchanged.
     pub own: Vec<UserObject>,
-    /// Whether the EtcdUser exists; `None` if it was never created.
+    /// Whether the scenario's EtcdUser exists: `Some(false)` after it was deleted, and `None` before it is created.
     pub tenant: Option<bool>,
-    /// Whether a pod quota limits the number of pods to the number of members.
+    /// Whether a ResourceQuota allows only as many pods as there are members, so that no extra pod can be created.
     pub fits: bool,
-    /// Whether the user has deleted all PVCs. Each stays in `Terminating` only while its pod runs.
+    /// Whether the user has deleted all member PVCs. Each PVC then disappears, with its data, when its pod is deleted.
     pub claims_go: bool,
-    /// The cluster's certificates are to be signed by an external issuer.
+    /// Whether an action has changed the cluster's CA. Members may then restart at any later point in the scenario.
     pub awaits_signer: bool,
-    /// Whether the scenario is declared `unscripted`, which lets actions overlap freely.
+    /// Whether the scenario has the `unscripted` line. Some actions and expectations are valid only with that line.
     pub unscripted: bool,
 }
 

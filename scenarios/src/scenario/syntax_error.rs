@@ -61,7 +61,7 @@ pub(super) fn syntax_diagnostic(
     diagnostic
 }
 
-/// Rewrites `diagnostic` for a line that starts with the unknown `word`, so that it lists only the likely patterns.
+/// Rewrites `diagnostic` for a line whose first `word` is unknown: suggests a keyword, and lists only its patterns.
 fn explain_unknown_keyword(
     diagnostic: &mut Diagnostic,
     word: &str,
@@ -92,7 +92,7 @@ fn join_alternatives(expected: &[String]) -> String {
     }
 }
 
-/// Returns the patterns that match the line up to the error.
+/// Returns the sentence patterns that match all of `words` before the error, to show as suggestions.
 fn matching_patterns(words: &[Word], mismatch: &Mismatch, place: FileSection) -> Vec<String> {
     canonical_sentences()
         .filter(|sentence| sentence.places.contains(&place))

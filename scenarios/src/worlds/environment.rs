@@ -36,7 +36,7 @@ pub(super) fn latency(environment: &Environment) -> Latency {
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
 }
 
-/// Returns an error that names the first setting that a real-time world does not support.
+/// Fails if `environment` has a setting that cannot be applied when running in real time, such as network latency.
 #[cfg(target_os = "linux")]
 pub(super) fn check_real_time_support(
     world: &str,

@@ -1,7 +1,7 @@
-//! Selects and prepares the world that a scenario runs in.
+//! Selects and prepares the "world" that a scenario runs in: simulated, partly real, or a real Kubernetes cluster.
 //!
-//! Each world is assembled in its own module ([`sim`], `serve`, `process`, `kube`), runs on its own clock and reports
-//! events as they happen. The `World` implementations are in `simulated` (simulated Kubernetes) and `kube/world`.
+//! Each world has its own module: [`sim`], `serve`, `process` and `kube`. It keeps its own clock and reports events as
+//! they happen. The `World` trait is implemented in `simulated` and in `kube/world`.
 
 mod environment;
 mod in_process_operator;
@@ -34,7 +34,7 @@ use crate::{
     scenario::{EtcdVersion, parse_version},
 };
 
-/// A selected world with the host resources that it needs, ready to run scenarios.
+/// The environment that scenarios will run in (the `--world` option), with the host resources that it needs.
 #[derive(Debug)]
 pub enum PreparedWorld {
     /// Fully simulated, in virtual time. Needs no host resources.
@@ -45,7 +45,7 @@ pub enum PreparedWorld {
         enclosure: NamespaceSandbox,
         /// The etcd binary that pods run.
         program: EtcdBinary,
-        /// The third-party operator, or `None` for this build's own.
+        /// The third-party operator to test, or `None` to test this project's operator.
         foreign: Option<Box<ThirdPartyOperator>>,
     },
     /// An operator program in private Linux namespaces, against simulated Kubernetes and etcd.
@@ -60,16 +60,17 @@ pub enum PreparedWorld {
     },
 }
 
-/// The result of preparing a world: either it is ready, or a sandboxed child process has already run the command.
+/// The result of preparing to run scenarios. If a sandbox was needed, a child process has already run them in it.
 #[derive(Debug)]
 pub enum PrepareOutcome {
-    /// This process runs the scenarios in the prepared world.
+    /// The environment is ready, and the current process should run the scenarios in it.
     Here(PreparedWorld),
-    /// A child process ran the same command in new namespaces and exited with this code.
+    /// The scenarios already ran in a sandboxed child process, which exited with this code.
     Elsewhere(ExitCode),
 }
 
-/// Prepares the world `kind`. Call it before starting any thread: a multi-threaded process cannot enter new namespaces.
+/// Prepares the environment `kind` for running scenarios. Call this before starting any thread, because a
+/// multi-threaded process cannot enter new Linux namespaces.
 ///
 /// # Errors
 ///
@@ -164,7 +165,7 @@ fn prepare_process(_: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> 
 }
 
 impl PreparedWorld {
-    /// Returns the only etcd version that this world can run, or `None` if it can run any.
+    /// Returns the etcd binary's version if pods run real etcd processes, or `None` if scenarios may use any version.
     ///
     /// # Errors
     ///

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::report::run::RunRequest;
 
-/// Spawns the background task of the deliberate operator bug that `request` selects, if that bug has one.
+/// Spawns the background task that acts out the deliberate operator bug in `request`. Not every bug needs a task.
 pub(super) fn spawn_planted_bug_tasks(
     world: &World,
     request: &RunRequest,

@@ -22,17 +22,17 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long polling must keep returning [`PollResult::DeadEnd`] before the expectation is skipped as impossible. This
-/// must exceed the minute that the operator waits after quorum loss before it recommends a recovery.
+/// An expectation is skipped as impossible once polling has returned [`PollResult::DeadEnd`] for this long. The value
+/// must exceed one minute, because the operator waits that long after quorum loss before it recommends a recovery.
 const DEAD_END_TIMEOUT: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
 enum PollResult {
     Done,
-    /// The part of the expectation that is not met yet.
+    /// The expectation is not met yet. The text says what is still missing.
     Waiting(String),
-    /// The expectation cannot be met, for a reason that the conditions report and that is not the operator's fault.
+    /// The expectation is impossible to meet and the operator is not to blame, as when all copies of the data are lost.
     DeadEnd(String),
 }
 
@@ -168,10 +168,10 @@ impl ScenarioRun<'_> {
         self.why_unrecoverable(observed, resource).map(DeadEnd)
     }
 
-    /// Returns why the simulated user cannot recover from the members' volumes, or `None` if recovery is possible.
+    /// Returns why the data cannot be recovered from the members' volumes, or `None` if it can.
     ///
-    /// Recovery is impossible if no volume has data. It is also impossible if the status recommends restoring a
-    /// learner's database file and no voter has data, because the simulator cannot restore from such a file.
+    /// There are two such cases. Either no volume has data, or only learners have data and the status recommends
+    /// restoring a learner's database file, which the simulator cannot do.
     fn why_unrecoverable(
         &self,
         observed: &Observation,
@@ -309,14 +309,14 @@ fn skips_a_minor_release(object: &Value) -> bool {
     spec_and_status_versions(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
-/// Whether a minor version change is waiting for a backup to an unreachable store.
+/// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
 fn awaits_impossible_backup(object: &Value) -> bool {
     object["spec"]["backup"]["store"].is_object()
         && !TABLE.has_reachable_store(&object["spec"])
         && spec_and_status_versions(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Returns `Waiting` with only the condition reason, so that failures with the same cause have the same message.
+/// Returns `Waiting` for a stuck operator. The text names only a condition's reason, so that equal causes read alike.
 fn stuck_poll_result(resource: &ObservedCluster) -> PollResult {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

@@ -1,8 +1,8 @@
-//! Runs unscripted scenarios: actions may overlap in any way, and the [oracles](crate::oracles) check the result.
+//! Runs unscripted scenarios, whose actions may overlap in any way. The [oracles](crate::oracles) check the result.
 //!
-//! An action that is impossible in the current state is skipped. The client workload keeps running through quorum loss.
-//! It pauses only during user requests that may lose writes, such as a restore, and then starts a new history. A
-//! separate client that never pauses (see `oracles::ledger`) detects the writes lost in between.
+//! An action that is impossible in the current state is skipped. Client traffic keeps running through quorum loss, but
+//! stops during requests that may lose writes, such as a restore. It then resumes with a new operation history. One
+//! extra client never stops (see `oracles::ledger`), so that writes lost during such a request are still detected.
 
 mod checks;
 mod requests;
@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
         self.observe().await
     }
 
-    /// Runs `act` and returns whether it succeeded. If Kubernetes or etcd returns an error, records `line` as skipped.
+    /// Runs `act` and returns whether it succeeded. On a Kubernetes or etcd error, records `line` as skipped.
     async fn attempt_or_skip(
         &mut self,
         line: &impl ToString,
@@ -108,7 +108,7 @@ impl ScenarioRun<'_> {
         Ok(violations)
     }
 
-    /// Runs the command that a status condition recommends, if the simulated user's reaction delay has passed.
+    /// Acts as a user who follows the status: runs the command that a condition recommends, after the configured delay.
     pub(super) async fn follow_advice(&mut self) -> StepResult {
         let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
         else {

@@ -1,5 +1,5 @@
-//! Recognises user requests that may lose writes, such as restores, and computes the minimum revision that each must
-//! preserve.
+//! Tracks the user's requests that may legitimately lose writes, such as restores. For each request, computes the etcd
+//! revision up to which all writes must still survive.
 
 use operator::cluster::identity::{
     RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
@@ -16,8 +16,8 @@ use crate::oracles::{
 };
 
 impl ScenarioRun<'_> {
-    /// Sets an annotation on the EtcdCluster. `is_advised` is true if a status condition currently recommends this
-    /// exact command.
+    /// Sets an annotation on the EtcdCluster. If the annotation requests a recovery, records which writes must survive.
+    /// `is_advised` says whether a status condition currently recommends this exact annotation.
     pub(super) async fn annotate(
         &mut self,
         key: &str,
@@ -64,7 +64,7 @@ impl ScenarioRun<'_> {
         self.oracles.requests.add(request);
     }
 
-    /// If the user has just recreated a deleted cluster, tells the oracles that this request may lose writes.
+    /// If the user has just recreated a deleted cluster, records that writes may be lost, and which ones must survive.
     pub(super) async fn track_recreated_cluster(&mut self) -> StepResult {
         if self.deleted.is_none() {
             return Ok(());
@@ -95,7 +95,7 @@ impl ScenarioRun<'_> {
         store::stored_revisions(&self.user.store_objects(), &self.oracles.lineage)
     }
 
-    /// Returns the highest revision in the backup store or on a responsive voter.
+    /// Returns the revision that a recovery must reach: the highest in the backup store or on a responding voter.
     fn recoverable_revision(&self) -> Option<MinRevision> {
         let because = "the backup store had every write up to revision";
         let stored =
@@ -116,8 +116,8 @@ impl ScenarioRun<'_> {
         voters.map(|it| MinRevision { revision: it.revision, because }).max()
     }
 
-    /// Returns the minimum revision that a restore must preserve. `value` is the `restore` annotation, which names a
-    /// revision or an EtcdBackup.
+    /// Returns the revision up to which a restore must keep all writes, if known. `value` is the `restore` annotation:
+    /// `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
     async fn restore_min_revision(
         &mut self,
         value: &str,
@@ -135,15 +135,15 @@ impl ScenarioRun<'_> {
         Ok(self.requested_min_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// Returns `revision` as the minimum that a restore must preserve. Returns `None` after a quorum recovery, because
-    /// etcd then reuses the revision numbers of lost writes.
+    /// Returns the user's requested `revision` as the minimum that a restore must reach. Returns `None` if a quorum
+    /// recovery has happened, because revision numbers are then reused and no longer identify writes.
     fn requested_min_revision(&self, revision: Option<i64>) -> Option<MinRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinRevision { revision, because: "the user asked for revision" })
     }
 
-    /// Returns the revision of the last acknowledged write, which the volumes of cluster `uid` must hold. Returns
-    /// `None` if `uid` is not the most recent cluster or its data is damaged.
+    /// Returns the revision that must survive if the volumes of cluster `uid` are reused: that of the last acknowledged
+    /// write. Returns `None` if `uid` is not the most recent cluster, or if some of its data was destroyed.
     fn volume_min_revision(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;

@@ -1,4 +1,4 @@
-//! The state of the oracles during an unscripted run.
+//! The state that the general checks (oracles) keep while a randomly generated ("unscripted") scenario runs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,40 +14,40 @@ use crate::oracles::{
     spec::SpecOracle,
 };
 
-/// The cluster counts as serving if its last acknowledged write was sent less than this long ago.
+/// The cluster counts as available to clients if a write sent within this period was acknowledged.
 const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
 
-/// The documented time for which the operator may still start a restore after it reports `RestorePending`.
+/// After the operator reports `RestorePending`, it may still start the restore for this long, as its docs state.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
 pub(in crate::runner) struct OracleState {
-    /// The record of writes that detects data loss; `None` until the user creates a cluster.
+    /// A log of writes from a dedicated client, used to detect lost writes. `None` until the user creates a cluster.
     pub(super) ledger: Option<Arc<Mutex<Ledger>>>,
     pub(super) requests: RecoveryRequests,
     pub(super) spec: SpecOracle,
     /// The EtcdCluster at the last observation; `null` while there is none.
     pub(super) object: Arc<Value>,
-    /// The cluster's UID, cluster ID and recovery count, as last shown in its status.
+    /// Identifies the cluster's current data: its UID, etcd cluster ID and quorum recovery count, from the last status.
     pub(super) lineage: DataLineage,
-    /// Whether a fault or the user has destroyed data since all members last agreed.
+    /// Whether a fault or the user has destroyed some data, and the cluster has not yet fully recovered from that.
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
-    /// Whether the last requested restore must succeed, because the backup store held its target.
+    /// Whether the backup store held the target of the last requested restore. If so, the restore must succeed.
     pub(super) is_restore_possible: bool,
-    /// The time from which a restore that is still `RestorePending` counts as rejected.
+    /// The time at which a restore counts as rejected if the status still reports `RestorePending`.
     restore_deadline: Option<Duration>,
-    /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore its backups.
+    /// The newest etcd `(major, minor)` version that any member has run. Older versions cannot restore its backups.
     pub(super) newest_release: Option<(u16, u16)>,
-    /// Whether to skip the remaining expectations, because the cluster is stuck through no fault of the operator.
+    /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
     pub(super) is_finished: bool,
-    /// The API server rejected the last attempt to create the cluster, after a fault had installed an older CRD.
+    /// Whether the last attempt to create the cluster was rejected, in a run where a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
 }
 
 impl OracleState {
-    /// Returns the send time of the last acknowledged write in the [`Ledger`].
+    /// Returns when the most recent acknowledged write in the [`Ledger`] was sent, as time since the run started.
     pub(super) fn last_write_time(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
@@ -62,8 +62,8 @@ impl OracleState {
         self.last_write_time().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
     }
 
-    /// Whether the requested restore counts as rejected, and so must not start. `RestoreRejected` counts immediately.
-    /// `RestorePending` counts after a grace period, or immediately if the restore target is in the future.
+    /// Whether the operator has rejected the requested restore, which must then never start. True for the reason
+    /// `RestoreRejected`. Also true for `RestorePending`, once a grace period ends or if the target is in the future.
     fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
         let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
@@ -80,7 +80,7 @@ impl OracleState {
         observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)
     }
 
-    /// Checks an observation and returns any violations. `now` is its wall-clock time.
+    /// Checks one observation of the cluster for lost writes and mishandled requests. `now` is the observation's time.
     pub(super) fn check_observation(
         &mut self,
         observed: &Observation,
@@ -123,8 +123,8 @@ impl OracleState {
     }
 }
 
-/// Reads the [`DataLineage`] from the EtcdCluster `object`. If the same EtcdCluster had another cluster ID or recovery
-/// count in `before`, the new lineage starts at `now`.
+/// Reads the UID, etcd cluster ID and recovery count from the EtcdCluster `object`. If only the ID or the count differs
+/// from `before`, a restore or quorum recovery has happened, and `since` is set to `now`.
 fn lineage_from_status(
     object: &Value,
     before: &DataLineage,

@@ -1,4 +1,4 @@
-//! Actions for the user's own objects, EtcdUsers, cert-manager issuers, a second cluster and external members.
+//! User actions on things other than the EtcdCluster: EtcdUsers, issuers, other objects, clusters and etcd members.
 
 use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 use crate::{client::second_cluster_name, scenario::state::ensure};
@@ -75,7 +75,7 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-/// Defaults for actions that change the CA. Members restart on the change, and again as the new CA becomes trusted.
+/// Defaults for actions that change the CA. Members restart twice: at the change, and once the new CA is trusted.
 pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
@@ -114,8 +114,8 @@ pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
     ..CA_ACTION_DEFAULTS
 };
 
-/// Creates a second EtcdCluster, to detect operators that reconcile one cluster at a time or are blocked by a broken
-/// one.
+/// Creates a second EtcdCluster. This tests that the operator keeps managing one cluster while another is busy or
+/// broken.
 pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create a second cluster of size <size>",
     meaning: "the user creates a second EtcdCluster, which no fault targets",

@@ -1,5 +1,5 @@
-//! Actions for arbitrary spec fields, annotations and manifests, and for following the commands that status conditions
-//! recommend.
+//! Generic user actions: set any spec field or annotation, apply any manifest, or run the commands that the cluster's
+//! status conditions recommend.
 
 use chaos::json_path;
 use serde_json::Value;
@@ -118,8 +118,8 @@ fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
     Ok(())
 }
 
-/// Default field values for the actions that follow the commands in status conditions. Those commands can lose data at
-/// any time, so they are allowed only in unscripted scenarios, whose checks account for that.
+/// Default fields for the actions that run commands recommended by status conditions. Such a command can lose data at
+/// any time, so these actions are valid only in scenarios marked `unscripted`, whose checks allow for that loss.
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
 

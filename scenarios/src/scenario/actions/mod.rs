@@ -47,21 +47,21 @@ pub struct ActionDefinition {
     /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     pub data: DataEffect,
-    /// Whether the action edits one of the operator's objects directly, and so only applies if that object exists.
+    /// Whether the action directly edits an object that the operator created. Not every operator creates that object.
     pub is_manual_edit: bool,
     pub act: for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
 }
 
-/// The effect of an action on the cluster's data, which determines whether client traffic stops or restarts.
+/// How a user action affects the cluster's data. The runner uses this to stop or restart client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataEffect {
     Stays,
-    /// The data is kept, but the number of members may change.
+    /// The action may add or remove members, but the cluster keeps its data.
     Moves,
     Begins,
-    /// The cluster is recreated from its previous manifest.
+    /// A deleted cluster is created again from the same manifest, including any backup that the manifest restores.
     BeginsAgain,
-    /// A new cluster is created from a backup.
+    /// A deleted cluster is created again, with its data restored from a backup.
     Returns,
     /// The data is replaced by an in-place restore.
     GoesBack,
@@ -96,13 +96,13 @@ pub struct UserAction {
 }
 
 impl ActionDefinition {
-    /// Returns an instruction that performs this action, which must take no arguments.
+    /// Returns the scenario instruction for this action. Use it only for an action that takes no arguments.
     #[must_use]
     pub fn once(&'static self) -> Instruction {
         self.with([])
     }
 
-    /// Returns an instruction that performs this action with one value per slot.
+    /// Returns the scenario instruction for this action, with `values` filling its placeholders in order.
     #[must_use]
     pub fn with(&'static self, values: impl Into<Vec<Value>>) -> Instruction {
         Instruction::Do(Action::User(self.to_user_action(values)))
@@ -114,10 +114,10 @@ impl ActionDefinition {
 }
 
 impl UserAction {
-    /// Whether `row` is the definition of this action.
+    /// Whether this action is of the kind that `definition` defines, whatever its arguments.
     #[must_use]
-    pub fn is_kind(&self, row: &ActionDefinition) -> bool {
-        self.row.words == row.words
+    pub fn is_kind(&self, definition: &ActionDefinition) -> bool {
+        self.row.words == definition.words
     }
 
     /// Returns the numeric argument. The parser guarantees that every slot has a value.

@@ -172,7 +172,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
 ];
 
-/// Defines an expectation without a timeout, which the `finally` section also allows.
+/// Defines an `expect` line that has no arguments and no timeout. It is valid in a step and in the `finally` section.
 const fn fixed_sentence(
     form: &'static str,
     meaning: &'static str,

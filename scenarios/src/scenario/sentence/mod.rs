@@ -33,12 +33,12 @@ pub enum Statement {
     Cluster(Cluster),
     Traffic(Traffic),
     Seed(u64),
-    /// Run the operator with the named planted bug.
+    /// Runs the operator with the named deliberate bug, to test that the checks detect the bug.
     Planted(String),
-    /// The scenario is a known failure; the text says where it is tracked.
+    /// The `known to fail` line: the scenario is expected to fail, and the text says where the failure is tracked.
     Known(String),
     Tls,
-    /// The spec sets no database quota, so the quota follows the volume size.
+    /// The spec sets no etcd backend quota, so the operator derives the quota from the volume size.
     QuotaFollows,
     /// Volume topology: which nodes can mount a volume.
     VolumesIn(VolumeTopology),
@@ -49,7 +49,7 @@ pub enum Statement {
     /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
     Environment(Setting),
-    /// Marks the scenario as unscripted: actions may overlap freely, and general checks replace exact expectations.
+    /// The `unscripted` line: actions may overlap, and the run is judged by general checks instead of exact ones.
     Unscripted,
     Step(String),
     Finally,
@@ -68,7 +68,7 @@ pub struct Sentence {
     pub(super) make: StatementBuilder,
 }
 
-/// How the slot values of a matched sentence become a [`Statement`].
+/// The rule that builds a [`Statement`] from the placeholder values of a line that matched a pattern.
 #[derive(Clone)]
 pub(super) enum StatementBuilder {
     /// A fixed statement that takes no values.
@@ -77,9 +77,9 @@ pub(super) enum StatementBuilder {
     Action(fn(&[Value]) -> Option<Action>),
     User(&'static actions::ActionDefinition),
     Expectation(fn(&[Value]) -> Option<Expectation>),
-    /// Builds a fault by filling this template with the slot values.
+    /// Builds a fault by copying this one and setting its target, duration and other arguments from the line.
     Fault(Fault),
-    /// Builds `when <situation> : <fault>`, which injects the fault as soon as this situation is observed.
+    /// Builds the statement for a `when <situation> : <fault>` line. The fault starts once this situation is observed.
     When(chaos::targeting::TriggerSituation),
 }
 
@@ -93,7 +93,7 @@ impl Sentence {
         Self { form: Cow::Borrowed(form), places, meaning, make }
     }
 
-    /// Whether this sentence injects a fault immediately. Only those sentences can fill a `<fault>` slot.
+    /// Whether this pattern is a plain fault with no trigger. Only such a pattern may follow `in 5s:`, `when ...:` etc.
     pub(super) fn is_immediate_fault(&self) -> bool {
         matches!(self.make, StatementBuilder::Fault(_))
     }
@@ -123,7 +123,7 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
     StatementBuilder::Always(Statement::Finally),
 );
 
-/// Pairs of a canonical pattern and the sentence for its alias.
+/// The older wordings that still parse. Each entry is the current pattern and the `Sentence` for its older wording.
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
     let sentences = aliases().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;

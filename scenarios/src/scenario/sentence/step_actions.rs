@@ -1,5 +1,5 @@
-//! Sentences for the actions in a step: one per definition in [`actions`](crate::scenario::actions), plus steps, waits
-//! and fault scheduling.
+//! The line patterns that are valid inside a scenario step: one for each user action in
+//! [`actions`](crate::scenario::actions), plus those that start a step, wait, or schedule and end faults.
 
 use std::sync::LazyLock;
 

@@ -22,7 +22,7 @@ use tokio::{process::Command, time::timeout};
 /// Timeout for one host command. It must allow for powering on a node.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A command in the `--commands` file. Each receives those of `$POD`, `$NODE` and the other variables that are known.
+/// A fault command that the user defines in the `--commands` file. It gets its target in variables such as `$NODE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HostCommand {

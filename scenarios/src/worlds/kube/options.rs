@@ -1,4 +1,4 @@
-//! The command-line options of `--world kube`, and their conversion back to arguments for a reproduce command.
+//! The command-line options of `--world kube`. They convert back to arguments, to print a command that repeats a run.
 
 use std::{
     convert::Infallible,

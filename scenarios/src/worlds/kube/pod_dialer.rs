@@ -209,8 +209,8 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Chooses direct access if `pod` refuses the connection or etcd responds on it, and port forwarding otherwise. An
-/// accepted connection alone proves nothing, because in some networks a gateway accepts every connection.
+/// Detects whether pod IPs are reachable from this machine. They are if etcd responds at `pod`, or if the connection is
+/// actively refused. A successful TCP connect is not enough, because some gateways accept every connection.
 async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
         Ok(Ok(_)) if is_etcd_responding(pod).await || serves_metrics(pod).await => {

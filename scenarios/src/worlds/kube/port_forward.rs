@@ -27,7 +27,7 @@ type PendingForward = Shared<BoxFuture<'static, Result<Arc<PortForward>, String>
 pub(super) struct PortForwarder {
     /// The kubectl arguments that precede the pod name.
     arguments: Vec<String>,
-    /// The runtime that supervises kubectl. The caller's runtime may shut down earlier.
+    /// The Tokio runtime on which kubectl is started. A caller's own runtime is not used, as it may shut down first.
     runtime: Handle,
     /// The starting and running port forwards, by pod UID and port.
     known: Mutex<BTreeMap<(String, u16), PendingForward>>,
@@ -69,7 +69,7 @@ impl PortForwarder {
         starting.await.map(|forwarding| forwarding.at)
     }
 
-    /// Starts kubectl in its own task, so that one caller's timeout does not cancel it for the others.
+    /// Starts `kubectl port-forward` in a separate task, so that it continues even if one waiting caller times out.
     fn start(&self, pod: &str, port: u16) -> PendingForward {
         let mut command = Command::new("kubectl");
         command

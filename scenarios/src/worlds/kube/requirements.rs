@@ -53,7 +53,7 @@ pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), 
     }
 }
 
-/// Returns the first requirement that the cluster does not meet, as it is written in scenario files.
+/// Returns the scenario line for the first requirement in `places` that the real Kubernetes cluster does not meet.
 fn first_unmet_requirement(
     places: ClusterTopology,
     nodes: &[Node],

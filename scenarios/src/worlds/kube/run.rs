@@ -44,7 +44,7 @@ use crate::{
     worlds::failed_to,
 };
 
-/// Time that an interrupted run gets to finish. The limit is needed because a frozen API server can block it.
+/// How long a run may continue after SIGINT or SIGTERM. Without a limit, a frozen API server could block it forever.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Runs a scenario on a real Kubernetes cluster.
@@ -191,7 +191,7 @@ fn sampling_summary(world: &KubeWorld) -> String {
     )
 }
 
-/// Sets `flag` on the first signal. Completes after `SHUTDOWN_GRACE_PERIOD` or on a second signal.
+/// Waits for SIGINT or SIGTERM and sets `flag`. Then returns after `SHUTDOWN_GRACE_PERIOD`, or on a second signal.
 async fn wait_for_interrupt(signals: &mut SignalListener, flag: &AtomicBool) {
     signals.next().await;
     flag.store(true, Ordering::Relaxed);

@@ -1,7 +1,7 @@
-//! Polls the EtcdCluster and its pods five times a second in a background task, and checks each sample against
-//! [`ReadyCountIsAccurate`].
+//! Checks that `status.readyReplicas` stays accurate. A background task reads the EtcdCluster and its pods five times a
+//! second, and applies [`ReadyCountIsAccurate`] to each sample.
 //!
-//! Invariant: the status never counts as wrong during a period in which it could not be read.
+//! Invariant: time during which the status could not be read never counts towards a violation.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Timeout for one sample. In a slower sample, the status and the pod list would be too far apart to compare.
+/// Timeout for reading the status and the pods once. If the two reads are further apart, comparing them is unreliable.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.

@@ -1,7 +1,7 @@
-//! The [`World`] implementation for a real Kubernetes cluster. Most faults run commands that the host provides.
+//! The [`World`] implementation for a real Kubernetes cluster. Most faults run shell commands from `--commands`.
 //!
-//! Invariants: a fault starts only if the command that undoes it is available. Operator calls are counted only if the
-//! operator runs in this process.
+//! Invariants: a fault starts only if the command that undoes it is defined. The operator's API calls are counted only
+//! if the operator runs in this process.
 
 use std::{
     net::IpAddr,
@@ -41,7 +41,7 @@ use super::{
 /// How long requests to the API server may keep failing before an observation fails.
 const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A real Kubernetes cluster. The simulated user runs on this machine.
+/// Runs scenario actions and faults against a real Kubernetes cluster, acting as a user on this machine.
 pub(crate) struct KubeWorld {
     pub(crate) kube: kube::Client,
     pub(crate) namespace: String,
@@ -53,13 +53,13 @@ pub(crate) struct KubeWorld {
     pub(crate) adapter: Option<Arc<Adapter>>,
     pub(crate) sampler: StatusSampler,
     pub(crate) clock: Clock,
-    /// The user's background tasks, which are aborted when the run ends.
+    /// Background tasks of the simulated user, such as client traffic. They are aborted when the run ends.
     pub(crate) tasks: Mutex<JoinSet<()>>,
     pub(crate) interrupted: Arc<AtomicBool>,
 }
 
 impl KubeWorld {
-    /// Registers `end` as the command that undoes the fault `it`, then runs `begin`.
+    /// Starts the fault `it` by running the shell command `begin`. The command `end` is run when the fault ends.
     async fn run_with_undo(
         &self,
         it: &ActiveFault,
@@ -86,7 +86,7 @@ impl KubeWorld {
         Ok(())
     }
 
-    /// Returns the command variables, including those of the fault's target pod.
+    /// Returns the environment variables for a fault's shell command, including `POD` and `NODE` of the target pod.
     async fn fault_command_env(&self, it: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&it.victim.pod).await;
@@ -106,8 +106,8 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the IPs to partition from the member at `own`: other pods in the namespace, the operator and this
-    /// machine.
+    /// Returns the IPs to block in order to isolate the member at `own`: those of the other pods in the namespace, the
+    /// operator and this machine.
     fn partition_peers(&self, own: IpAddr) -> Vec<IpAddr> {
         let addresses = self.dialer.pod_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
@@ -225,7 +225,7 @@ impl World for KubeWorld {
         self.run_with_undo(it, commands, self.fault_command_env(it).await?).await
     }
 
-    /// Partitions the member. Its own node still reaches it, so probes keep passing, as when an overlay network fails.
+    /// Isolates the member from everything but its own node, like a failed overlay network. Probes keep passing.
     async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
         self.commands.check_defined(HostCommand::Cut)?;

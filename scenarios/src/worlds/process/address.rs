@@ -1,14 +1,14 @@
 //! Well-known cluster addresses and pod IP allocation, following the defaults of kubeadm and Kind.
 //!
-//! As with the host-local CNI plugin, a released IP is reused only after all other IPs of its node, so a recreated pod
-//! gets a new one.
+//! Each node hands out its IPs in rotation, as the host-local CNI plugin does. A recreated pod therefore gets a
+//! different IP.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
 };
 
-/// Default gateway of every pod. Its whole /24 is reserved for the harness process.
+/// The default gateway of every pod. The rest of 10.244.255.0/24 is reserved for hosts inside this test process.
 pub(super) const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
 
 /// Returns the IPs for components inside the harness process: the API server, the operator and clients.

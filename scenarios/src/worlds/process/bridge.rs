@@ -1,7 +1,7 @@
 //! Connects a real process to the simulated network.
 //!
-//! The process gets a network namespace in which it can reach only the simulated DNS and the gateway. The gateway
-//! forwards each connection according to the address that was dialled.
+//! The process runs in its own network namespace, where it can reach only a DNS server and a proxy (the gateway). The
+//! proxy accepts connections to any cluster IP, and forwards each one to the simulated host that has that IP.
 
 use std::{
     io,
@@ -30,7 +30,7 @@ impl SimNetworkBridge {
         Self { net: Arc::clone(world.net()), names: world.names().clone() }
     }
 
-    /// Creates a network namespace whose traffic enters the simulated network as `host`, until that host is killed.
+    /// Creates a network namespace whose connections come from the simulated `host`, until `host` is killed.
     pub(super) fn create_namespace(
         &self,
         host: HostId,

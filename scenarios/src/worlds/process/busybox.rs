@@ -1,6 +1,6 @@
-//! Runs shell-script init containers unmodified, using the host's busybox.
+//! Runs a pod's shell-script init containers unmodified, using the host's busybox as the shell.
 //!
-//! Invariants: a script sees only its pod's files and network, and busybox.
+//! Invariant: a script has access only to busybox and to its own pod's files and network.
 
 use std::{
     collections::BTreeMap,
@@ -54,8 +54,8 @@ impl Busybox {
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
-    /// Writes the container's root filesystem. Busybox is mounted at the etcd binary's path, and each applet is a
-    /// symlink to it.
+    /// Writes the container's root filesystem under `root`. Each busybox applet, such as `sh`, is a symlink to
+    /// `ETCD_PATH`, because the busybox executable is mounted there in place of etcd.
     fn write_root_filesystem(&self, root: &Path, program: &Program) -> io::Result<()> {
         image::unpack(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;

@@ -202,7 +202,7 @@ impl Process {
         }
     }
 
-    /// Waits for the process and returns its exit code. Clears the PID before the kernel can reuse it.
+    /// Waits for the process to exit and returns its exit code. Forgets the PID before the kernel can reuse it.
     fn reap(&self, mut child: Child, pid: Pid) -> i32 {
         // Other errors are permanent. For example, nix returns `EINVAL` if a real-time signal killed the process.
         let exited = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;

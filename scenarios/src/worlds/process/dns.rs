@@ -26,7 +26,7 @@ const CLUSTER_DOMAIN: &str = ".cluster.local";
 
 /// Handle to the DNS server threads, which run until the process exits.
 pub(super) struct DnsServer {
-    /// The current resolver, or `None` before the first world starts.
+    /// Resolves names for the scenario that is currently running. `None` until the first run starts.
     names: Arc<Mutex<Option<Arc<dyn Resolve>>>>,
 }
 

@@ -33,7 +33,7 @@ pub struct ProcessFaultInjector {
 }
 
 impl ProcessRuntime {
-    /// Returns a fault injector that stays usable after the kubelet takes ownership of the runtime.
+    /// Returns a handle for injecting faults into pods. It still works after this runtime is moved into the kubelet.
     #[must_use]
     pub fn faults(&self) -> ProcessFaultInjector {
         ProcessFaultInjector { pods: Arc::clone(&self.pods) }

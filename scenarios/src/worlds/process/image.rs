@@ -78,8 +78,8 @@ fn etcd_version(reference: &str) -> Option<&str> {
     })
 }
 
-/// Returns the container's command line. The official image has a default command and no entrypoint, so `args` alone
-/// replace the command.
+/// Returns the container's `command` followed by its `args`, or just etcd if both are empty. The official etcd image
+/// has no entrypoint, so `args` without a `command` must name the executable.
 pub(super) fn argv(container: &Container) -> Vec<String> {
     let argv: Vec<_> = container.command.iter().chain(&container.args).cloned().collect();
     if argv.is_empty() { vec![ETCD_PATH.to_owned()] } else { argv }
@@ -101,7 +101,7 @@ pub(super) fn unpack(root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the bind mounts for the executable, the devices and any shared libraries that it needs.
+/// Returns the bind mounts that a container needs to run `program`: the executable, its libraries and `/dev` files.
 pub(super) fn bind_mounts(program: &Path) -> io::Result<Vec<BindMount>> {
     let shared = HOST_DEVICES.into_iter().chain(libraries::required_library_dirs(program)?);
     let shared = shared.map(|path| (PathBuf::from(path), path));

@@ -1,5 +1,5 @@
-//! Detects dynamically linked executables, which need the host's library directories mounted. Static ones, such as etcd
-//! releases, get none.
+//! Finds the host library directories to mount into a container. Only dynamically linked executables need them;
+//! official etcd releases are statically linked.
 
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 

@@ -106,7 +106,7 @@ pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNet
     Ok(PodNetwork { namespace, link, ip })
 }
 
-/// Creates a network namespace in which every cluster address is local, and runs `listen` in it to open sockets.
+/// Creates a network namespace in which all of 10.0.0.0/8 is on loopback, and calls `listen` there to open sockets.
 pub(super) fn create_loopback_namespace<T: Send>(
     listen: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<(OwnedFd, T)> {

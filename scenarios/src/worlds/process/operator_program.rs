@@ -1,7 +1,7 @@
-//! Runs any operator executable as a host in the simulated network, and keeps its recent output.
+//! Runs an operator executable as a real process attached to the simulated network, and keeps its recent output.
 //!
-//! The process is restarted shortly after each exit, unless the harness is keeping it stopped. An exit that the harness
-//! did not cause is reported once. Dropping the handle kills the process.
+//! The process is restarted shortly after each exit, unless a fault is keeping it stopped. If the process exits without
+//! having been killed, the exit is reported once as a crash. Dropping the handle kills the process.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -36,8 +36,8 @@ use super::{
 /// Number of output lines kept: enough for the start of a Go panic.
 const MAX_LOG_LINES: usize = 200;
 
-/// Time a restarted operator may need to regain leadership: controller-runtime waits 15 s for the old Lease to expire,
-/// and retries about every 2 s.
+/// How long a restarted operator may take to become leader again. controller-runtime waits 15 s for the old Lease to
+/// expire, and tries to acquire it about every 2 s.
 const LEASE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Shell commands and environment for starting the operator under test.
@@ -69,7 +69,7 @@ struct SupervisorState {
     process: Option<KillOnDrop>,
     is_paused: bool,
     was_killed: bool,
-    /// The time of the last kill, and the operator's write count at that time.
+    /// When the operator was last killed, and how many writes it had made. A later write shows that it is active again.
     last_kill: Option<(Instant, u64)>,
     crash: Option<String>,
 }

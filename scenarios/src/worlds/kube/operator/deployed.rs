@@ -22,7 +22,7 @@ use serde_json::json;
 
 use crate::worlds::kube::kube_setup_error;
 
-/// The label that the `kind-config` deployment sets on the operator's pods.
+/// The label selector for the operator's pods, as deployed by the scripts in `kind-config/`.
 const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
 
 pub(crate) struct DeployedOperator {
@@ -36,8 +36,8 @@ pub(crate) struct DeployedOperator {
     restarts: Mutex<BTreeMap<String, i32>>,
 }
 
-/// Finds the Deployment that matches `label`, and returns the pod API of its namespace and its pod selector. Fails
-/// unless exactly one matches, because faults delete the selected pods and many operators use the same labels.
+/// Finds the operator's Deployment by `label`, and returns the pod API of its namespace and its pod selector. Fails
+/// unless exactly one Deployment matches, so that a fault never deletes the pods of another operator.
 async fn find_deployment_pod_selector(
     kube: &Client,
     label: &str,
@@ -159,8 +159,8 @@ impl DeployedOperator {
     }
 }
 
-/// Returns the replica count for the Deployment `key`: its count in `original` if `up`, otherwise 0. Scaling down saves
-/// `current` in `original`.
+/// Returns the replica count to set on the Deployment `key`. When scaling down, saves `current` in `original` and
+/// returns 0. When scaling up, returns the saved count.
 fn target_replicas(
     original: &mut BTreeMap<String, i32>,
     key: String,

@@ -40,7 +40,7 @@ struct OperatorRuntime {
     dialer: Arc<PodDialer>,
     interceptor: Arc<dyn Interceptor>,
     counter: CallCounter,
-    /// The test runner's runtime, which outlives the operator's.
+    /// The scenario runner's Tokio runtime. Restarts run on it, because a kill destroys the operator's own runtime.
     runner: Handle,
     running: Mutex<Option<Runtime>>,
     /// The reason for the operator's exit, if it stopped unexpectedly.
