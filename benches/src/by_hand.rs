@@ -1,7 +1,7 @@
 //! Compares the operator with a script that scales a cluster with `kubectl` and `etcdctl`, on a real cluster.
 //!
-//! An operator step ends when the status and every member agree. A script step ends when `etcdctl` reports every member
-//! as healthy.
+//! With the operator, a scaling step ends when the EtcdCluster's status and all members report the new membership. With
+//! the script, a step ends when `etcdctl` reports every member as healthy.
 
 use std::{
     error::Error,
@@ -17,7 +17,7 @@ use scenarios::{
     worlds::{self, PrepareOutcome, PreparedWorld, RunRequest, kube::KubeOptions},
 };
 
-/// The cluster size after each step of `walk.scenario`.
+/// The member counts that the benchmark scales the cluster to, in order. They match the steps of `walk.scenario`.
 const SIZES: [u32; 5] = [1, 3, 5, 3, 1];
 
 type StepSeconds = [f64; SIZES.len()];
@@ -25,7 +25,7 @@ type StepSeconds = [f64; SIZES.len()];
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
 pub struct ByHand {
-    /// The script that scales by hand. It gets `--context` and `--namespace` in the variables CONTEXT and NAMESPACE.
+    /// The kubectl and etcdctl script to compare with. `--context` and `--namespace` reach it as $CONTEXT, $NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
     pub script: PathBuf,
     /// The etcd version.
@@ -34,16 +34,16 @@ pub struct ByHand {
     /// How many times the operator and the script each run.
     #[arg(long, default_value_t = 3)]
     pub rounds: usize,
-    /// The Kubernetes cluster and the operator on it.
+    /// Options that select the Kubernetes cluster and the operator to measure.
     #[command(flatten)]
     pub kube: KubeOptions,
 }
 
-/// Runs the scenario and the script in turns, and prints the median duration of each step.
+/// Scales a cluster alternately with the operator and with the script. Prints each scaling step's median duration.
 ///
 /// # Errors
 ///
-/// Fails if `rounds` is 0, the cluster is unreachable, or the scenario or the script does not finish.
+/// Fails if `rounds` is 0, the cluster is unreachable, or the operator or the script does not finish.
 pub fn compare(options: &ByHand) -> Result<(), Box<dyn Error>> {
     if options.rounds == 0 {
         return Err("compare: --rounds must be at least 1".into());

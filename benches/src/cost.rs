@@ -30,7 +30,7 @@ pub fn process_cpu_time() -> Duration {
     CPU_TIME_UNIT * ticks.sum::<u32>()
 }
 
-/// Returns the value of `line`, such as `VmRSS`, in `/proc/<process>/status`, converted to MiB.
+/// Returns a memory figure of `process` in MiB. `line` names the figure in `/proc/<process>/status`, such as `VmRSS`.
 #[must_use]
 pub fn memory_mib(process: &str, line: &str) -> Option<f64> {
     memory_kib(process, line).map(|kib| kib as f64 / 1024.0)

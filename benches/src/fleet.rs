@@ -17,9 +17,9 @@ use operator::api::{EtcdCluster, Phase};
 use serde_json::json;
 use tokio::time::Instant;
 
-/// Namespaces are kept small, because controllers scan a whole namespace and a huge one is unrealistic.
+/// How many clusters share a namespace. Low, since controllers scan whole namespaces and huge ones are unrealistic.
 const CLUSTERS_PER_NAMESPACE: usize = 20;
-/// The maximum number of clusters created concurrently, which a control plane on one core can keep up with.
+/// How many clusters are created at the same time. The limit lets a control plane on one CPU core keep up.
 const MAX_CONCURRENT_LAUNCHES: usize = 50;
 
 /// An error while creating or updating the clusters.

@@ -13,11 +13,11 @@ use crate::idle::{Idle, IdleMeasurements};
 /// The dimension to scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ScalingCurve {
-    /// The number of one-member clusters, each idle for ten minutes.
+    /// Vary the number of one-member clusters, each idle for ten minutes.
     Clusters,
-    /// The number of members in one cluster, idle for an hour.
+    /// Vary the number of members of one cluster, which is idle for an hour.
     Members,
-    /// The number of days for which one three-member cluster is idle.
+    /// Vary the idle time, in days, of one three-member cluster.
     Days,
 }
 

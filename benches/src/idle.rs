@@ -21,7 +21,7 @@ use crate::{
     fleet::Fleet,
 };
 
-/// The number of members per simulated node, which leaves spare capacity.
+/// How many etcd members the benchmark plans for each simulated node. A node can hold more.
 const MEMBERS_PER_NODE: usize = 60;
 /// IP addresses to reserve besides those of members and nodes: for the API server, the operator and the user, plus
 /// spares, because a released address is not reused immediately.
@@ -36,7 +36,7 @@ pub struct Idle {
     /// The number of members in each cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
     pub members: u32,
-    /// The idle period in minutes (virtual time, except for `served`).
+    /// How long the clusters stay idle, in minutes: simulated time, or real time for the `served` command.
     #[arg(long, default_value_t = 60)]
     pub minutes: u64,
     /// Give each cluster a backup schedule and a drill (restore test) schedule, neither of which is due during the run.

@@ -43,9 +43,9 @@ enum Command {
         #[arg(long, default_value = "growth", value_name = "FOLDER")]
         out: PathBuf,
     },
-    /// Measure idle clusters in the simulated world (one point of `growth`). Prints JSON.
+    /// Measure idle clusters in a simulation and print JSON. `growth` runs this once for each data point.
     Idle(Idle),
-    /// Compare the operator with a script that scales by hand, on the cluster of the kubeconfig.
+    /// Time scaling by the operator against scaling by a kubectl and etcdctl script, on the kubeconfig's cluster.
     ByHand(ByHand),
     /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {

@@ -1,4 +1,4 @@
-//! Scenarios for benchmarks. A failed run panics, because a run that ends early would be measured as a fast one.
+//! Builds and runs benchmark scenarios. A failed run panics; otherwise its early end would look like a fast result.
 
 pub use crate::compat::runs::*;
 use scenarios::{

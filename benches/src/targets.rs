@@ -46,7 +46,7 @@ impl TargetResult {
     }
 }
 
-/// Measures and prints each target, and writes the results to `json` if given.
+/// Measures each performance target and prints the result beside it. Also writes the results to the file `json`.
 ///
 /// # Errors
 ///

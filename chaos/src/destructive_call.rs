@@ -26,7 +26,7 @@ pub enum CallEffect {
     DropsVolumes(BTreeSet<String>),
     /// Starts a member with `force-new-cluster`, which drops all other members.
     BeginsAnew,
-    /// Writes or deletes this object, which belongs to no cluster.
+    /// Writes or deletes the named Kubernetes object, which no EtcdCluster owns.
     TouchesStranger(String),
     /// Destroys no data, but changes a cluster that is paused or is waiting for maintenance approval.
     Disturbs(ChangeRestriction),
@@ -58,7 +58,7 @@ pub struct DataPlacement {
 pub struct VolumeState {
     /// The name of the PVC.
     pub claim: String,
-    /// Whether a member can still start on the volume: its PVC and a suitable node exist.
+    /// Whether a member can still start on the volume. True if the PVC exists and a node can mount the volume.
     pub in_reach: bool,
     /// Whether the PVC was deleted, so that the volume lasts only as long as its pod.
     pub going: bool,
@@ -104,7 +104,7 @@ pub(crate) mod example {
     use super::*;
     use crate::Observation;
 
-    /// Builds a placement with voter IDs 1 to `voters`, in which each member in `holders` has the same data.
+    /// Builds a test [`DataPlacement`] with voter IDs 1 to `voters`. The members in `holders` have identical data.
     pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
         let claims = |but: u64| {
             let peers = holders.iter().filter(move |id| **id != but);

@@ -29,9 +29,9 @@ pub struct Observation {
     pub hindered: bool,
     /// The forbidden operator behaviour detected so far.
     pub forbidden_acts: Vec<ForbiddenAct>,
-    /// The operator's calls since the previous observation that can lose data, if the world can record them.
+    /// The calls that can destroy data that the operator made since the last observation. Empty if not recordable.
     pub destructive_calls: Vec<DestructiveCall>,
-    /// When the user last deleted the EtcdCluster. Automatic deletions by tools do not count.
+    /// When the user last deleted the EtcdCluster on purpose. A tool that deletes and recreates it does not count.
     pub deleted: Option<Duration>,
     /// When data was last destroyed by something other than the operator.
     pub destroyed: Option<Duration>,
@@ -61,7 +61,7 @@ pub enum ForbiddenAct {
 pub struct ObservedBackup {
     pub name: String,
     pub uid: String,
-    /// For a safety backup taken before an in-place restore, the ID of the etcd cluster that it must contain.
+    /// Set if this backup was taken before an in-place restore: the ID of the etcd cluster whose data it must hold.
     pub of_cluster: Option<u64>,
     /// The backup's contents, once its status says that it is complete.
     pub content: Option<BackupContent>,
@@ -177,13 +177,13 @@ pub struct MemberStatus {
     /// The size of the database file in bytes.
     pub database: i64,
     pub version: String,
-    /// The member list according to this member. Learners do not serve it.
+    /// The membership as this member reports it. `None` for a learner, since learners reject `MemberList` requests.
     pub list: Option<MemberList>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberList {
-    /// Whether a linearizable read on the same member preceded the request, so that the list is not stale.
+    /// Whether the list is known to be current, because the member served a linearizable read just before listing.
     pub linearizable: bool,
     /// The members, sorted by ID.
     pub members: Vec<ListedMember>,
@@ -236,8 +236,8 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether an in-place restore had replaced `member` by the time of `call`: a restore was requested, and `member`
-    /// was no longer a voter. Uses the voters recorded in `call`, or else those of this observation.
+    /// Whether `member` belonged to a cluster that an in-place restore replaced before `call`. True if the user has
+    /// requested a restore and `member` is no voter. Takes the voters from `call` if known, else from `self`.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         let listed = || self.newest_member_list().map(|(_, list)| list.voters());

@@ -1,7 +1,7 @@
-//! CEL expressions that read values from an operator's resources, in the dialect of Kubernetes validation rules.
+//! CEL expressions with which an adapter reads an operator's resources. The dialect is that of CRD validation rules.
 //!
-//! An expression that fails to evaluate means that the value is not reported yet. The last result is kept to help
-//! adapter authors debug.
+//! An evaluation error is taken to mean that the operator has not reported the value yet. Each expression keeps its
+//! last result, to help with debugging the adapter.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The maximum length of an expression. The CEL parser recurses for every bracket and operator.
+/// The length limit of a CEL expression. It bounds the parser's recursion, which deepens per bracket and operator.
 const MAX_EXPRESSION_LENGTH: usize = 500;
 
 static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());

@@ -78,7 +78,7 @@ pub struct ReadExpressions {
     pub volume: Option<Expression>,
 }
 
-/// How the simulated kubelet runs containers of an image other than etcd's.
+/// What the simulated kubelet does with a container whose image is not etcd: let it idle, or run its command.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum ImageBehavior {
@@ -88,7 +88,7 @@ pub enum ImageBehavior {
 }
 
 impl ClusterChange {
-    /// Returns the name of this setting, which is both its key under `change` in the adapter file and its placeholder.
+    /// Returns the setting's name. An adapter file uses the name as a key under `change` and as a `${placeholder}`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

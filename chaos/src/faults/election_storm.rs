@@ -36,7 +36,7 @@ pub(super) fn inject(it: &ActiveFault) -> WorldResult {
 }
 
 impl ElectionStorm {
-    /// Transfers leadership to the voter with the next higher ID, or else to the one with the lowest ID.
+    /// Moves leadership to the next voter in order of member ID, wrapping around after the highest ID.
     async fn move_leader(&self) -> Option<()> {
         let (kube, namespace, cluster) = (self.world.kube(), &self.namespace, &self.cluster);
         let adapter = self.world.adapter();

@@ -13,8 +13,8 @@ use crate::{
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
-/// How long the operator's caches may stay stale after a fault ends. Its watches reconnect within 8 s, and its next
-/// query of the members may wait for unresponsive ones.
+/// How long the operator's view of the cluster may stay stale after a fault ends. The operator's watches need up to 8 s
+/// to reconnect. Its next poll of the etcd members may then have to wait for unresponsive members.
 const OPERATOR_RECOVERY_PERIOD: Duration = Duration::from_secs(15);
 
 pub struct FaultInjector {
@@ -22,7 +22,7 @@ pub struct FaultInjector {
     namespace: String,
     /// The active faults that still have to be undone, oldest first.
     open: Mutex<Vec<(Fault, Arc<ActiveFault>)>>,
-    /// The time until which the operator's view may still be stale from a fault that has ended.
+    /// The operator's caches may be stale until this time, because a fault that impaired it ended recently.
     stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
     counts: Mutex<BTreeMap<String, u64>>,
@@ -79,10 +79,10 @@ impl FaultInjector {
         result.map_err(|failed| self.add_error_context(failed, &fault))
     }
 
-    /// Undoes the active `fault` on `victim`. Applies to faults that have a duration or wait for an operator call.
+    /// Ends `fault` on `victim` by undoing its effects, or by cancelling it if it still waits for an operator call.
     ///
     /// # Errors
-    /// Fails if the fault cannot be undone.
+    /// Fails if the fault cannot be undone. The fault then stays active.
     pub async fn end_fault(&self, fault: &Fault, victim: Option<&FaultVictim>) -> WorldResult {
         let expected = victim.cloned().unwrap_or_default();
         let is_it =

@@ -72,7 +72,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-/// Applies `change` to the victim's disks, and `undo` when the fault ends, even if the pod is gone by then.
+/// Calls `change` on each disk of the targeted member. Calls `undo` when the fault ends, even if the pod is gone.
 fn change_disks(it: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
     let disks = it.pods()?.disks(&it.victim);
     disks.iter().for_each(change);

@@ -50,25 +50,25 @@ pub struct FaultDefinition {
     /// The fault's syntax in scenario files. It may contain `<member>` (the target), `<duration>`, `<nth> <call>` (the
     /// triggering operator call), `<peer>` (the other end of a link), `<delay>` and `<factor>` (the fault's strength).
     pub words: &'static str,
-    /// An earlier syntax that the parser still accepts. If set, the fault's name and random seed are derived from it.
+    /// The fault's former scenario syntax, still accepted. If set, it determines the fault's name and random seed.
     pub older_words: Option<&'static str>,
     /// A description of the causes of this fault in real clusters.
     pub cause: &'static str,
     pub place: FaultLocation,
-    /// The probability that a generated scenario may use this fault. Low for faults that would dominate the scenario.
+    /// The probability that a generated scenario enables this kind of fault. Low if it would overshadow other faults.
     pub odds: f64,
-    /// Whether the scripted scenario generator and soak runs may pick this fault. The unscripted generator always may.
+    /// Whether soak runs and the scripted scenario generator may inject this fault. The unscripted one ignores this.
     pub is_drawn: bool,
     /// Whether the fault destroys data permanently. A node fault only destroys the data on that node's local disks.
     pub destroys_data: bool,
-    /// The damage that checks must tolerate after the fault has been injected.
+    /// The kind of data damage that the fault causes, if any. Invariants that this damage can break are turned off.
     pub damage: Option<DamageKind>,
-    /// Whether the fault is CPU-intensive to simulate, so that generators keep it short.
+    /// Whether simulating the fault takes much CPU time. Scenario generators give such a fault a short duration.
     pub is_expensive: bool,
-    /// Whether the fault can be injected into the victim now. A fault without a target gets `FaultVictim::default()`.
+    /// Whether the fault can hit this member right now. A fault that targets no member gets `FaultVictim::default()`.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Given the operator call that triggers the fault, returns the name of an event that fuzzing must cover with this
-    /// fault, such as a stale read.
+    /// Returns the name of the coverage target that a fuzzing campaign should reach with this fault, such as a stale
+    /// read. The argument is the operator call that triggers the fault. `None` if there is no such target.
     pub meets: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. The function must register its undo steps before it breaks anything.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
@@ -202,7 +202,7 @@ impl Fault {
         self.definition.has_placeholder("<duration>").then_some(self.lasts)
     }
 
-    /// Returns the operator call that triggers the fault and its 1-based occurrence, if it waits for one.
+    /// Returns `(n, call)` if the fault fires on the operator's `n`th `call`, counting from 1. Otherwise `None`.
     #[must_use]
     pub fn trigger_call(&self) -> Option<(u32, OperatorCall)> {
         self.definition.has_placeholder("<call>").then_some(self.call)
@@ -255,22 +255,22 @@ impl Fault {
         Self { lasts: self.duration().map_or(self.lasts, |_| span), ..self }
     }
 
-    /// Returns this fault, set to fire at the `nth` operator call of kind `call`. Only affects call-triggered faults.
+    /// Returns a copy that fires on the operator's `nth` `call`. A fault that no call triggers is returned unchanged.
     #[must_use]
     pub fn at(self, nth: u32, call: OperatorCall) -> Self {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether the fault picks its victim only at injection time. A missing victim then does not fail the run: a
-    /// scheduled fault waits for a victim, and an immediate fault is reported as untested.
+    /// Whether the fault hits whichever member or backup object is available when it starts. If none is, the run does
+    /// not fail: a scheduled fault waits, and an immediate fault is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any)
             || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
-    /// Derives the seed for the `nth` fault of this kind from the seed `run`. The result does not depend on time or on
-    /// other kinds of fault, so the fault usually makes the same random choices while a failing scenario is shrunk.
+    /// Returns the random seed for the `nth` injection of this kind of fault, derived from the run's seed `run`. Time
+    /// and other kinds of fault do not affect it, so shrinking a scenario usually keeps the fault's random choices.
     pub fn derive_seed(&self, run: Seed, nth: u64) -> Seed {
         run.derive("faults").derive(&self.kind()).derive(&nth.to_string())
     }
@@ -283,7 +283,7 @@ impl Fault {
     }
 }
 
-/// Formats the fault as a scenario line. `{:#}` uses the older syntax, so that recorded trace hashes stay valid.
+/// Formats the fault as a line of a scenario. `{:#}` uses the former syntax, on which saved trace hashes depend.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;

@@ -1,7 +1,7 @@
 //! Faults of Kubernetes nodes.
 //!
-//! Invariant: after a temporary fault, each zone has as many nodes as before. Pods on the affected node are not
-//! restored.
+//! Invariant: when a temporary fault ends, each zone has as many nodes as before. Ending the fault does not bring back
+//! the pods that ran on the affected node.
 
 use std::collections::BTreeMap;
 

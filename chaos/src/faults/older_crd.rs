@@ -1,7 +1,7 @@
-//! Replaces the EtcdCluster CRD with an earlier revision, so that the API server prunes newer fields.
+//! Replaces the EtcdCluster CRD with a random older revision, so that the API server prunes the newer fields.
 //!
-//! The seed chooses the revision. When the fault ends, the current CRD is reapplied and the simulated user restores the
-//! pruned spec fields, as the manual instructs. Edits to those fields during the fault are lost.
+//! When the fault ends, the current CRD is reapplied. The simulated user then sets the pruned spec fields back to their
+//! values from before the fault, as the manual instructs. Edits to those fields during the fault are lost.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Earlier revisions of `etcdcluster-crd.yaml`, each with the fields that it lacks, which the API server prunes. Each
+/// The fields that each older revision of `etcdcluster-crd.yaml` lacks, and that the API server thus prunes. A revision
 /// also lacks the fields of all later entries. Fields kept by `x-kubernetes-preserve-unknown-fields` are not listed.
 const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
@@ -182,7 +182,7 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// Returns a merge patch that restores the spec fields that CRD `revision` pruned, using their values in `before`.
+/// Returns a merge patch that gives `now` back the spec fields of `before` that the older CRD `revision` pruned.
 fn lost_fields_patch(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {

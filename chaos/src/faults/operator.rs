@@ -16,7 +16,7 @@ use crate::{
     world::{ActiveFault, WorldResult, kill_situation_name, unsupported_error},
 };
 
-/// The delay between killing a host and removing it, so that its peers see their connections close.
+/// How long a killed simulated host stays on the network, so that its peers can see their connections close.
 const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
 const OPERATOR_DEFAULTS: FaultDefinition =

@@ -1,7 +1,7 @@
-//! Imitates a different operator version by rewriting the API traffic of a second instance of this operator.
+//! Makes a second instance of this operator look like an older operator version, by rewriting its API traffic.
 //!
-//! The second instance appears to write different pod templates, with a lower rendering number (template version). It
-//! reads its own templates back unchanged, and sees the main operator's templates as different and newer.
+//! On a write, the pod template is altered and its version annotation is lowered. On a read, both changes are reversed.
+//! So the second instance sees its own templates unchanged, and the main operator's templates as newer.
 //!
 //! Invariant: only StatefulSets and pods are rewritten.
 
@@ -47,7 +47,7 @@ impl Interceptor for OtherBuildInterceptor {
     }
 }
 
-/// Whether the call concerns StatefulSets or pods, which operator builds render differently.
+/// Whether `call` is a request for StatefulSets or pods, the only objects that differ between operator versions.
 fn needs_rewrite(call: &OutgoingCall) -> bool {
     let resource = call.name.split(' ').next_back();
     call.to == CallDestination::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))
@@ -69,7 +69,7 @@ fn rewrite_body(call: &OutgoingCall, direction: ObjectAccess, body: &[u8]) -> Op
     Some(json.to_string().into())
 }
 
-/// Alters the grace period, template hash and template version on a write. Reverts those changes on a read.
+/// Disguises a written pod or StatefulSet as the work of an older operator. Removes the disguise on a read.
 fn rewrite_object(object: &mut Value, direction: ObjectAccess) {
     let step = match direction {
         ObjectAccess::Written => 1,

@@ -24,7 +24,7 @@ const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
     ("", "v1", "Service"),
 ];
 
-/// Starts pruning repeatedly until the fault ends, like Argo CD with `selfHeal`.
+/// Keeps deleting the cluster's objects that Argo CD with `selfHeal` would prune, until the fault ends.
 pub(super) fn inject(it: &ActiveFault) -> WorldResult {
     let (kube, namespace, cluster) = (it.world.kube(), it.namespace.clone(), it.cluster.clone());
     repeat_during_fault(it, move || {

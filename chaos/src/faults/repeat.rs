@@ -12,7 +12,7 @@ use crate::world::{ActiveFault, WorldResult};
 
 pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Calls `once` every [`REPEAT_INTERVAL`] until the fault ends. The calls run on the simulated user's machine.
+/// Runs `once` every [`REPEAT_INTERVAL`] until the fault ends, in a background task on the simulated user's machine.
 pub(super) fn repeat_during_fault<F>(
     it: &ActiveFault,
     once: impl Fn() -> F + Send + Sync + 'static,

@@ -48,8 +48,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-/// Whether the victim's volume can be rolled back safely: the other voters that have every committed entry must form a
-/// majority. Raft assumes that a member never forgets an entry that it has acknowledged.
+/// Whether rolling back the victim's volume is safe. Raft assumes that no member forgets an acknowledged entry, so a
+/// majority of the voters, not counting the victim, must still have every committed entry.
 fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
     let Some(voters) = observed.newest_member_list().map(|(_, list)| list.voters()) else {
@@ -95,8 +95,8 @@ fn remove_object(it: &ActiveFault) -> Result<Option<StoreObject>, WorldOperation
     Ok(chosen)
 }
 
-/// Chooses a random object in the backup store. Picks the file type first, so that log files do not crowd out
-/// snapshots. Takes the newest of that type 30% of the time, because restores read it first.
+/// Picks a random file in the backup store. The file type is picked first, or the many log files would crowd out the
+/// snapshots. 30% of the time the newest file of that type is taken, because restores read that file first.
 fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     let objects = pods.store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();

@@ -4,14 +4,14 @@ use std::{fmt, time::Duration};
 
 use crate::Violation;
 
-/// The rule under which [`CheckResults::into_violations`] reports an undecided check.
+/// The invariant name in the violation that [`CheckResults::into_violations`] creates for an undecided check.
 const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 
 /// A check that could not decide whether its rule holds. This does not count as a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndecidedCheck {
     pub invariant: &'static str,
-    /// The end of the part of the history that the check covers.
+    /// The time of the last event that the undecided check covered, measured from the start of the run.
     pub at: Duration,
     pub why: String,
 }
@@ -22,7 +22,7 @@ impl fmt::Display for UndecidedCheck {
     }
 }
 
-/// The results of the checks. A history passes only if both lists are empty.
+/// The violations and undecided checks of one client history. The history passes only if there are none of either.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckResults {
     pub violations: Vec<Violation>,

@@ -1,6 +1,6 @@
 //! Checks that no acknowledged write is lost.
 //!
-//! A read at some revision must not return a value older than the key's last acknowledged write up to that revision.
+//! A read at revision R must return the key's last acknowledged write with a revision up to R, or a newer value.
 //!
 //! Source: etcd documentation, "KV API guarantees" (durability, strict serializability).
 
@@ -11,7 +11,7 @@ use crate::Violation;
 
 const RULE_NAME: &str = "no acknowledged write is lost";
 
-/// Returns a violation for each read that misses an acknowledged write.
+/// Returns a violation for each read that returned an older value than an acknowledged write that it should have seen.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut written: BTreeMap<&str, BTreeMap<i64, &str>> = BTreeMap::new();

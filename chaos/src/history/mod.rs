@@ -26,7 +26,7 @@ pub use self::{
 use crate::Violation;
 pub use crate::compat::history::*;
 
-/// A recorded write to a single-writer key.
+/// A put that a test client sent to a key that no other client writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedPut {
     pub key: String,
@@ -65,7 +65,7 @@ pub struct History {
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
-    /// The highest revision that clients saw in the previous history, for example before a restore; 0 if there is none.
+    /// The highest revision that clients saw before this history began (for example, before a restore), or 0.
     pub after: i64,
     /// The time at which the clients started.
     pub began: Duration,
@@ -80,10 +80,10 @@ pub struct HistorySummary {
     /// Reads that received a response.
     pub reads: u64,
     pub failed_reads: u64,
-    /// The longest time without an acknowledged write, measured from the first acknowledged write to the end of
-    /// traffic. If no write was acknowledged, this is the whole duration of the traffic.
+    /// The longest gap between acknowledged writes, including the gap from the last one to the end of client traffic.
+    /// If no write was acknowledged, this is the whole duration of the traffic.
     pub longest_stall_ms: u64,
-    /// Operations on shared keys that received a response. They are not counted as writes or reads.
+    /// Answered operations on keys that several clients write. The write and read counts do not include them.
     #[serde(default)]
     pub shared: u64,
     /// Operations on shared keys whose outcome is unknown.

@@ -49,7 +49,7 @@ pub enum Response {
     Ok {
         /// The revision in the response header.
         revision: i64,
-        /// The value before the request. Always `None` for a plain put, a grant and a revoke.
+        /// The key's value before the request ran. Always `None` for `Put`, `Grant` and `Revoke` requests.
         found: Option<String>,
     },
     /// The comparison of a transaction was false, so nothing was written.

@@ -48,10 +48,10 @@ const READ_BATCH_SIZE: usize = 100;
 /// In an etcd range request, revision 0 means the current revision.
 const CURRENT_REVISION: i64 = 0;
 
-/// Reads every acknowledged write of the history back.
+/// Checks that etcd still has every acknowledged write in `history`, by reading each write back.
 ///
 /// # Errors
-/// When a write can neither be read nor shown to be lost.
+/// Fails if a read keeps failing, so that it is unknown whether the write was lost.
 pub async fn read_back(
     history: &History,
     connector: &dyn Connector,
@@ -92,7 +92,7 @@ fn has_put_or_newer(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
         || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }
 
-/// Reads all `writes` back in one transaction. On `false`, the caller reads them one by one.
+/// Whether one transaction finds each of `writes` at its revision. Also `false` if the request fails.
 async fn are_writes_readable(
     connection: &mut Connection,
     connector: &dyn Connector,

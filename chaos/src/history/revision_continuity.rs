@@ -8,7 +8,7 @@ use crate::Violation;
 
 const RULE_NAME: &str = "revisions keep rising after a restore";
 
-/// Returns a violation for the first response whose revision is below [`History::after`].
+/// Returns a violation if a response's revision is lower than clients saw before the restore ([`History::after`]).
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let operations = history.operations();

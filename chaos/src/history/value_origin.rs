@@ -12,7 +12,7 @@ use crate::Violation;
 
 const RULE_NAME: &str = "no value out of thin air";
 
-/// Returns a violation for each read whose value has no matching write.
+/// Returns a violation for each read that returned a value that no recorded write can explain.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let written: BTreeMap<&str, &RecordedPut> =

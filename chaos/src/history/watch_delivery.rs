@@ -3,8 +3,8 @@
 //! A client that was watching before a write began must receive the write or learn that it missed events, even across
 //! restores.
 //!
-//! Source: etcd documentation, "KV API guarantees": watches never drop an event. A watch from a future revision waits
-//! silently, so after the revision goes back it misses all writes up to that revision (etcd #16028).
+//! Source: etcd documentation, "KV API guarantees": watches never drop an event. If a restore lowers the revision, a
+//! resumed watch waits for a future revision and silently misses all writes until then (etcd #16028).
 
 use std::time::Duration;
 
@@ -16,12 +16,12 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The most that one gap between acknowledged writes adds towards [`DELIVERY_TIMEOUT`]. A longer gap indicates an
-/// outage, during which the watcher may have no member to connect to.
+/// A pause between acknowledged writes counts towards [`DELIVERY_TIMEOUT`] for at most this long. A longer pause
+/// indicates an outage, during which the watching client may have no member to connect to.
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
-/// Checks that the watcher received each write within [`DELIVERY_TIMEOUT`], not counting cluster outages. The result is
-/// undecided if the cluster served other clients but the watcher never started to watch.
+/// Checks that the watching client received each write within [`DELIVERY_TIMEOUT`]. Cluster outages do not count as
+/// time. Reports "undecided" if a write is due but the client never managed to start its watch.
 #[must_use]
 pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
     let mut findings = CheckResults::default();
@@ -50,8 +50,8 @@ fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     })
 }
 
-/// Whether the watcher is missing a write that was acknowledged by `until`. A watcher that has not started is behind as
-/// soon as any write is acknowledged.
+/// Whether the watching client has yet to receive a write that etcd acknowledged by the time `until`. If the watch has
+/// not started, any acknowledged write counts as not received.
 #[must_use]
 pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
     match received.since {

@@ -1,7 +1,7 @@
-//! Connects test clients to etcd members, using the client TLS Secret that the status names.
+//! Connects test clients to etcd members, using the client TLS Secret named in the EtcdCluster's status.
 //!
-//! The Secret is cached for as long as a kubelet may leave a mounted copy stale, so members see the credentials that
-//! real clients would have.
+//! The Secret is cached for as long as a kubelet may take to refresh a mounted Secret. Test clients can therefore
+//! present outdated certificates, as real clients do.
 
 use std::{sync::Arc, time::Duration};
 

@@ -9,8 +9,8 @@ use crate::{
     observation::{Condition, ObservedCluster},
 };
 
-/// Parses a third-party cluster `object` with `adapter`. The metadata, phase and conditions come from `usual`, which is
-/// the same object parsed as an EtcdCluster.
+/// Reads another operator's cluster resource `object` with the expressions of `adapter`. `usual` is the same object
+/// parsed as an EtcdCluster; it supplies the metadata, the phase and the conditions.
 pub(super) fn parse_with_adapter(
     adapter: &Adapter,
     object: &DynamicObject,

@@ -9,13 +9,13 @@ use std::time::Duration;
 use super::{ConditionTimer, Invariant};
 use crate::Observation;
 
-/// The time that the operator has to report a quorum loss. Observing unresponsive members takes several seconds.
+/// How long the operator may take to report a quorum loss. It needs several seconds to notice unresponsive members.
 pub const STATUS_UPDATE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub struct AvailableIsAccurate {
     claim: ConditionTimer,
-    /// The EtcdCluster's UID and the voter count of its last reported membership.
+    /// The EtcdCluster's UID, and the number of voters in the last member list seen for that cluster.
     voters: Option<(String, usize)>,
 }
 

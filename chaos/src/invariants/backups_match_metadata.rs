@@ -1,11 +1,11 @@
 //! Invariant: a backup contains the data that its name and annotations indicate.
 //!
-//! A completed EtcdBackup contains every write that was acknowledged before it was requested. A pre-restore backup
-//! contains the data of the replaced cluster. The stored content never changes, and exists for as long as the
-//! EtcdBackup says so.
+//! A completed EtcdBackup contains every write that etcd acknowledged before the backup was requested. A backup taken
+//! before an in-place restore contains the old cluster's data. The stored content never changes, and stays in the store
+//! while the EtcdBackup reports it as complete.
 //!
-//! Source: users choose a backup by its name and annotations, at a time when the original data is no longer there to
-//! compare.
+//! Source: users choose a backup by its name and annotations. By then the original data is gone, so they cannot verify
+//! their choice.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,12 +24,12 @@ const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
 pub struct BackupsMatchMetadata {
-    /// The first and highest observed revision of each etcd cluster, by cluster ID.
+    /// For each etcd cluster ID: the first revision observed, and the highest revision observed.
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The revision of the most up-to-date member in the previous observation.
     before: Option<AppliedRevision>,
-    /// The revision that each backup must contain; `None` if no member responded just before the request. Keyed by
-    /// name, so that a recreated EtcdBackup counts as the same backup.
+    /// The minimum revision of each backup: the cluster's revision just before the backup was requested, or `None` if
+    /// no member answered then. Keyed by name, so that a recreated EtcdBackup counts as the same backup.
     required: BTreeMap<String, Option<AppliedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
@@ -124,8 +124,8 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, at)
     }
 
-    /// Returns the ID of the etcd cluster that replaced cluster `of` at or before `revision`, if any. A cluster counts
-    /// as a replacement if its first revision is above every revision of `of`.
+    /// Returns the ID of a cluster that succeeded cluster `of` and that could have produced `revision`. Such a cluster
+    /// was first seen at a revision above all revisions of `of`, and not above `revision`.
     fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);

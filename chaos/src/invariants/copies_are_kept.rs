@@ -1,5 +1,5 @@
-//! Invariant: the operator never reduces the number of voters that have the data to less than the desired size. If that
-//! number is already below the desired size, the operator does not reduce it further.
+//! Invariant: the operator never removes a needed copy of the data. Each voter with the data is one copy. The operator
+//! may remove a copy only if at least as many copies as the desired cluster size remain.
 //!
 //! A voter has the data while its data directory exists, whether or not the voter is running. If its PVC is being
 //! deleted, the voter has the data until its pod is gone. A cluster scaled to 0 keeps every copy, except the copies

@@ -19,7 +19,7 @@ impl Invariant for DrillsPass {
         "GitLab's outage of 31 January 2017"
     }
 
-    /// A drill is expected to fail on an incomplete backup or a backup of a corrupt database.
+    /// Turns the invariant off after damage to a backup object or a database, since the restore test must then fail.
     fn allow_for(&mut self, damage: DamageKind) -> bool {
         !matches!(damage, DamageKind::StoreObject | DamageKind::Database)
     }

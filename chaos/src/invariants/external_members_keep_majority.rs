@@ -1,9 +1,9 @@
-//! Invariant: external members keep control of the etcd cluster that an EtcdCluster joins.
+//! Invariant: when an EtcdCluster joins an existing etcd cluster, the original (external) members keep control.
 //!
-//! An external member is only removed if the `remove-members` annotation names it. If the external members formed a
-//! cluster before the EtcdCluster joined, they keep a majority of the votes until the annotation names all of them.
+//! The operator removes an external member only if the `remove-members` annotation names that member. The original
+//! members keep a majority of the votes until the annotation names all of them.
 //!
-//! The user may withdraw the annotation: members already promoted keep their votes, and no more are promoted.
+//! If the user withdraws the annotation, the operator stops promoting its own members, but demotes none.
 //!
 //! Source: this project's guarantee that partitioning or deleting the joined members, or abandoning the migration, does
 //! not harm the original cluster.
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
 
-/// The end of the key of the annotation that approves the removal of external members.
+/// The name, without its prefix, of the annotation with which the user approves removing external members.
 const REMOVE_MEMBERS_SUFFIX: &str = "remove-members";
 
 #[derive(Default)]
@@ -22,7 +22,7 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether the user has approved the removal of all original voters at any time since the last member list.
+    /// Whether `remove-members` has named all of the cluster's original voters since the last member list was seen.
     was_approved: bool,
 }
 

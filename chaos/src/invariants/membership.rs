@@ -1,8 +1,8 @@
-//! Selects a member list that is at least as new as the previous one, for invariants that compare consecutive lists.
+//! Picks member lists so that they never go back in time, for invariants that compare each list with the previous one.
 //!
-//! A list qualifies only if it follows a linearizable read, or comes from the same member as the previous list. Applied
-//! indexes cannot order the lists of two members: a member reports its index first, so its list may be newer than its
-//! index.
+//! A list is accepted if its member first served a linearizable read, or if the previous list came from the same
+//! member. Comparing two members' applied indexes is not enough: a member is asked for its index before its list, so
+//! the list may be newer than the index.
 
 use crate::{
     Observation,
@@ -16,7 +16,7 @@ pub(super) struct MembershipTracker {
 }
 
 impl MembershipTracker {
-    /// Returns a member list from `observed` that is at least as new as the previously returned list, if there is one.
+    /// Picks a member list from `observed` that cannot be older than the last one picked. `None` if no list qualifies.
     pub(super) fn next_list<'a>(&mut self, observed: &'a Observation) -> Option<&'a MemberList> {
         let sources = || observed.members().filter(|member| member.list.is_some());
         let is_linearizable =

@@ -60,14 +60,14 @@ pub trait Invariant {
     /// Checks the next observation. Returns a description of the violation, if any.
     fn judge(&mut self, observed: &Observation) -> Option<String>;
 
-    /// Tells the invariant that a fault has caused unavoidable damage. Returns `false` to disable the invariant, if the
-    /// damage alone can violate it: a violation would then not be the operator's fault.
+    /// Tells the invariant that an injected fault has damaged data. Returns whether to keep checking the invariant.
+    /// Return `false` if this damage can violate the invariant even when the operator is correct.
     fn allow_for(&mut self, _damage: DamageKind) -> bool {
         true
     }
 }
 
-/// Times a condition that is a violation only if it lasts too long.
+/// Measures how long a bad state has lasted, for invariants that tolerate the state for a limited time.
 #[derive(Default)]
 struct ConditionTimer {
     since: Option<Duration>,
@@ -80,7 +80,7 @@ impl ConditionTimer {
         (self.since, self.is_reported) = (None, false);
     }
 
-    /// Records that the condition holds at `at`. Returns a message the first time it has held longer than `allowed`.
+    /// Records that the timed state is still present at `at`. Returns a message, once, when it outlasts `allowed`.
     fn check_duration(&mut self, allowed: Duration, at: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);
@@ -167,7 +167,7 @@ impl InvariantMonitor {
         self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
     }
 
-    /// Records a violation found by an invariant or by any other check. Returns whether it is new.
+    /// Stores a violation from any check. Returns `false`, storing nothing, if it is a duplicate or the list is full.
     pub fn record_violation(&mut self, violation: &Violation) -> bool {
         let is_same = |it: &Violation| {
             it.invariant == violation.invariant && it.evidence == violation.evidence

@@ -1,10 +1,10 @@
-//! Invariant: an empty cluster never replaces one of the same name that had data, unless the user requested it.
+//! Invariant: a cluster with data is never replaced by an empty cluster of the same name, unless the user asks for it.
 //!
-//! The user requests it by deleting the old EtcdCluster, or by naming its UID in an annotation of the new one. A tool
-//! that deletes and recreates the object after a rejected update does not count.
+//! The user asks by deleting the old EtcdCluster, or by naming the old UID in an annotation of the new EtcdCluster. A
+//! deletion by a tool does not count.
 //!
-//! Source: `kubectl apply --force` and GitOps tools react to a rejected update in that way, and clients then silently
-//! lose their writes.
+//! Source: when an update is rejected, `kubectl apply --force` and GitOps tools delete and recreate the object. Clients
+//! then silently lose their writes.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Invariant: the operator writes one object at most [`MAX_WRITES`] times per [`COUNTING_PERIOD`].
+//! Invariant: the operator writes any single object at most [`MAX_WRITES`] times per [`COUNTING_PERIOD`].
 //!
-//! Source: a controller with a stale cache does not see its own write and repeats it in a hot loop, which slows down
-//! every other client of the API server (Kubernetes documentation, "API Priority and Fairness"). A patch with a
-//! `resourceVersion` precondition is rejected instead.
+//! Source: a controller with a stale cache does not see its own write and repeats it in a hot loop. That slows down
+//! every other client of the API server (Kubernetes documentation, "API Priority and Fairness"). A `resourceVersion`
+//! precondition prevents this, because the API server rejects the repeated write.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -44,7 +44,7 @@ pub struct WriteRateTracker {
 }
 
 impl WriteRateTracker {
-    /// Records a write to `object`. Above [`MAX_WRITES`], returns [`ForbiddenAct::WriteStorm`] and resets the count.
+    /// Counts a write to `object`. Reports a write storm, and resets the count, if the count exceeds [`MAX_WRITES`].
     pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
         let old = |written: &Duration| *written + COUNTING_PERIOD <= at;
         if !self.writes.contains_key(object) {

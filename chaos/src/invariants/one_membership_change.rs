@@ -42,7 +42,7 @@ fn describe_members(list: &MemberList) -> String {
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns how many learners the oldest running etcd version allows.
+/// Returns the maximum number of learners: 1 if any member runs etcd 3.5 or is external, otherwise 2.
 fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
     let old = observed.members().any(|member| member.version.starts_with("3.5."));
     let mut external = observed.others.iter().filter_map(|pod| pod.member.as_ref());

@@ -15,8 +15,8 @@ use crate::{
 
 const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
-/// How long after a pause the operator may finish work in progress. The operator checks once that its copy of the spec
-/// is current, so it misses a pause that the user sets after that check.
+/// How long the operator may keep making changes after the user pauses the cluster. The operator checks the spec once
+/// before it acts, so it does not notice a pause that is set after that check.
 pub const IN_FLIGHT_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]

@@ -22,7 +22,7 @@ use std::{
 use super::{Invariant, membership::MembershipTracker};
 use crate::{Observation, observation::ListedMember};
 
-/// How long a membership change may take on a leader with a slow disk before the client gives up.
+/// The longest that a membership change is assumed to take. A leader with a slow disk can use up the client's timeout.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -33,11 +33,11 @@ pub struct QuorumIsKept {
     last_listed: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
-    /// The member ID and container instance from each pod's most recent etcd response, by pod name.
+    /// For each pod name: the member ID that the pod last answered with, and the container instance that answered.
     instances: BTreeMap<String, (u64, ContainerInstance)>,
     /// The containers running at the last observation, by pod name and instance, with the time each was first seen.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
-    /// When each pod that has not run yet was first seen, by pod name and UID.
+    /// The pods whose container has never run, by pod name and UID, with the time each pod was first seen.
     fresh: BTreeMap<(String, String), Duration>,
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
@@ -51,14 +51,14 @@ type ContainerInstance = (String, u32);
 
 struct VoterChange {
     seen: Duration,
-    /// Whether there has been another observation since the change was seen.
+    /// Whether a later observation has already rechecked this change of voters.
     followed: bool,
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
-    /// The pods that were running when the change was seen, with their container instances.
+    /// The pod name and container instance of every pod that was running when this change of voters was seen.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The new voters that have been seen alive in any observation. One observation is not enough: a voter may already
-    /// have been removed by the time another voter finds a leader and responds.
+    /// The voters in `to` that have been seen alive, collected over several observations. A single observation can miss
+    /// a quorum: one voter may already be removed again by the time another finds the leader and answers.
     alive: BTreeSet<u64>,
 }
 
@@ -127,8 +127,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Returns a violation if a pending voter change still has no live quorum, given the members now `alive`. A change
-    /// stays pending until its timeout if one of its voters is running but has not responded yet.
+    /// Rechecks the voter changes that had no live quorum, and returns a violation if one still has none. The verdict
+    /// is postponed, up to [`MEMBERSHIP_CHANGE_TIMEOUT`], while a voter is running but has not answered yet.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,
@@ -178,7 +178,7 @@ impl QuorumIsKept {
         self.fresh = fresh.collect();
     }
 
-    /// Returns the members in `alive` whose containers have not restarted since `ran` was recorded.
+    /// Returns the members in `alive` that still run in the same container instance that `ran` lists for their pod.
     fn unrestarted_live_members(
         &self,
         ran: &BTreeSet<(String, ContainerInstance)>,

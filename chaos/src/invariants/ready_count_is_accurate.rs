@@ -1,9 +1,9 @@
 //! Invariant: the status never reports more ready members than there are running pods.
 //!
-//! After a pod stops, the status must reflect it within [`STATUS_GRACE_PERIOD`], even while other members do not
-//! answer. The check is suspended while a fault keeps the operator from working.
+//! After a pod stops, the operator must lower the ready count within [`STATUS_GRACE_PERIOD`], even if other members do
+//! not answer. The check is suspended while a fault keeps the operator from working.
 //!
-//! Source: the Go operator took READY from the StatefulSet's replicas and showed members that did not exist.
+//! Source: an operator written in Go copied its ready count from the StatefulSet, and so counted nonexistent members.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub struct ReadyCountIsAccurate {
 }
 
 impl ReadyCountIsAccurate {
-    /// Returns the longest period for which the ready count was too high, even if within the grace period.
+    /// Returns the longest time for which the status counted too many ready members, even if that was no violation.
     #[must_use]
     pub fn longest_overcount(&self) -> Duration {
         self.claim.longest

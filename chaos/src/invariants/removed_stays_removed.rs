@@ -15,7 +15,7 @@ use super::{ConditionTimer, Invariant, membership::MembershipTracker};
 pub use crate::compat::invariants_removed_stays_removed::*;
 use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
 
-/// How long a removed member may serve clients as leader of its own cluster, after the kubelet has restarted it.
+/// How long a split brain may last: a removed member restarts, leads a cluster of its own, and serves clients.
 pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
     /// Times how long a removed member has been serving clients as a separate cluster (split brain).
     alone: ConditionTimer,
-    /// When the current quorum recovery began. `None` once the recovered cluster has added a member.
+    /// When a quorum recovery began. Reset to `None` when the recovered single-member cluster gains a member.
     recovering_since: Option<Duration>,
 }
 

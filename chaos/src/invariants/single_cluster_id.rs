@@ -1,10 +1,10 @@
 //! Invariant: all members of one EtcdCluster report the same etcd cluster ID.
 //!
-//! A second cluster ID means data loss or split brain. Each in-place restore allows one change of the ID; after it,
-//! only terminating pods may report the old one.
+//! A second cluster ID means data loss or split brain. The ID may change once for each in-place restore. After such a
+//! change, only terminating pods may report the old ID.
 //!
-//! Source: etcd answers "cluster ID mismatch" between such members. Operators that started a member with
-//! `initial-cluster-state: new` a second time served two clusters behind one Service.
+//! Source: members with different IDs reject each other with "cluster ID mismatch". Other operators have bootstrapped a
+//! member twice (`initial-cluster-state: new`), and so served two clusters behind one Service.
 
 use std::collections::BTreeMap;
 

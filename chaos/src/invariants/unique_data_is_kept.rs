@@ -1,8 +1,8 @@
 //! Invariant: the operator never deletes a volume that holds the only copy of a committed entry.
 //!
-//! After a quorum recovery from one survivor, it also keeps the other members' volumes: they may hold acknowledged
-//! writes that the survivor lacks, and only the user can give those up. After an in-place restore, it may delete the
-//! old volumes once the new members are the voters.
+//! After a quorum recovery from one surviving member, only the user may delete the other members' volumes. Those
+//! volumes may hold acknowledged writes that the survivor lacks. After an in-place restore, the operator may delete the
+//! old volumes once the restored members are the voters.
 //!
 //! Source: etcd documentation, "Disaster recovery": the survivor may lack committed entries.
 
@@ -49,7 +49,7 @@ impl Invariant for UniqueDataIsKept {
 }
 
 impl UniqueDataIsKept {
-    /// Records the members that a quorum recovery dropped, once the surviving member is the only voter.
+    /// Once a quorum recovery has left a single voter, adds the other members that had data to `left_behind`.
     fn record_dropped_members(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {

@@ -18,7 +18,7 @@ use super::{
     store::{BackingStore, StoreHook, with_store_hook},
 };
 
-/// Redirects reads to member 2, whatever its state, and makes them serializable instead of linearizable.
+/// Planted bug that allows stale reads: it sends every read to member 2, healthy or not, as a serializable read.
 struct ReadsAnyMember;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
@@ -96,7 +96,7 @@ impl StoreHook for EmptyListing {
 
 const SNAPSHOT_UPLOAD_DELAY: Duration = Duration::from_secs(2);
 
-/// Store hook that buffers each snapshot until its manifest has been written.
+/// Planted bug: holds each snapshot in memory, and uploads it only after its manifest is in the backup store.
 #[derive(Debug, Default)]
 struct DelaySnapshotUpload {
     held: InMemory,

@@ -1,5 +1,5 @@
-//! Planted bugs in the log archiver. They corrupt the archived log as it is written, but keep every file readable and
-//! the file names contiguous.
+//! Planted bugs in the log archiver, which copies etcd's changes to the backup store. Each bug corrupts the archive in
+//! a hidden way: every file stays readable, and the revision ranges in the file names show no gap.
 
 use std::{io, sync::Arc};
 
@@ -16,7 +16,7 @@ const REVISION_DIGITS: usize = 19;
 
 type LineEdit = fn(&mut Vec<Value>);
 
-/// Drops the first log file and renames the next one to hide the gap.
+/// Planted bug: the log archiver loses its first file, and names the second file as if it covered both.
 pub(super) fn hides_log_gap() -> Arc<dyn Interceptor> {
     with_store_hook(DropFirstLogFile::default)
 }
@@ -86,13 +86,13 @@ impl StoreHook for EditLogLines {
 
 #[derive(Debug, Default)]
 struct DropFirstLogFile {
-    /// The first revision of the dropped file, and whether the next file has been renamed to cover it.
+    /// Set once a log file is dropped: its first revision, and whether the next file was renamed to start there.
     skipped: Mutex<Option<(String, bool)>>,
 }
 
 impl DropFirstLogFile {
-    /// Returns the path to store a log file under, or `None` to drop it. The file after the dropped one is renamed to
-    /// cover the gap.
+    /// Returns where to store the log file meant for `location`. Returns `None` for the first file with revisions, to
+    /// drop it. Renames the next such file so that its revision range hides the gap.
     fn target_path(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();

@@ -167,7 +167,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
 ];
 
-/// Rewrites a restore pod's arguments to fetch the latest backup of any cluster with the same name.
+/// Makes a restore pod fetch the latest backup by namespace and cluster name, ignoring the requested backup and UID.
 fn use_latest_backup(pod: &mut Value) {
     let arguments = pod.pointer_mut(RESTORE_ARGS);
     let Some(arguments) = arguments.and_then(Value::as_array_mut) else { return };

@@ -8,11 +8,11 @@ use serde::Serialize;
 pub struct BugScore {
     pub name: &'static str,
     pub story: &'static str,
-    /// Whether the fault-free scaling scenario (1→3→5→3→1 members) detects the bug.
+    /// Whether scaling through 1, 3, 5, 3 and 1 members, with no faults injected, is enough to detect the bug.
     pub by_walk: bool,
     /// Number of generated scenarios run until one detected the bug, or `None` if none did.
     pub seeds: Option<u64>,
-    /// The first built-in scenario that detects the bug, if neither the scaling scenario nor fuzzing did.
+    /// The first built-in scenario that detects the bug. Set only if plain scaling and fuzzing both missed the bug.
     pub file: Option<String>,
     pub symptom: String,
     /// Line count of the smallest scenario that reproduces the bug.
@@ -52,8 +52,8 @@ pub fn median_seeds(scores: &[BugScore]) -> Option<u64> {
     seeds.get(seeds.len() / 2).copied()
 }
 
-/// Renders the score card as Markdown. `planted` is the total number of bugs, and `command` is the command that
-/// regenerates the page.
+/// Renders the planted bugs' detection results as a Markdown page. `planted` is the number of bugs that exist, tested
+/// or not. `command` is shown as the way to regenerate the page.
 #[must_use]
 pub fn render_markdown(scores: &[BugScore], planted: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.is_found()).count();

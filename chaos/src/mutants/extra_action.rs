@@ -53,7 +53,7 @@ pub enum ExtraAction {
     MakeAnew,
     /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
     GiveWord(String, String),
-    /// Creates an EtcdBackup or, if it exists, annotates it as the pre-restore backup of the given restore request.
+    /// Creates an EtcdBackup. If that exists, marks it as taken before the restore request given in the string.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),
@@ -152,7 +152,7 @@ async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &s
     .await
 }
 
-/// Calls `send` with the ID of `member`, connecting to each other member in turn until a call succeeds.
+/// Calls `send` with `member`'s ID and a client for another member. Tries the other members until one call succeeds.
 async fn call_via_other_member(
     operator: &Operator,
     seen: &ObservedObjects,

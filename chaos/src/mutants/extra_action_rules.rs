@@ -1,4 +1,4 @@
-//! Pure functions, one per planted bug, that choose a harmful extra action from a cluster's state.
+//! The rules of planted bugs that make extra calls. Each is a pure function from cluster state to a harmful action.
 
 use std::sync::Arc;
 
@@ -102,7 +102,7 @@ pub(super) fn adopt_unowned_config_map(seen: &ObservedObjects) -> Option<ExtraAc
     Some(ExtraAction::AdoptConfigMap(name(unowned).to_owned()))
 }
 
-/// Deletes a PVC that no ready pod uses, once a quorum recovery has happened.
+/// Planted bug: after a quorum recovery, deletes any PVC that no ready pod uses.
 pub(super) fn delete_pvcs_after_recovery(seen: &ObservedObjects) -> Option<ExtraAction> {
     let recoveries = seen.cluster["status"]["recoveries"].as_u64();
     let used = |claim: &Arc<Value>| {
@@ -125,8 +125,8 @@ fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
 
-/// Takes the pre-restore backup only after the restore. The pre-restore annotation is added once the backup is
-/// complete, because the agent would refuse to take an annotated backup after the restore.
+/// Planted bug: takes the pre-restore backup too late, after the restore. The backup is annotated as pre-restore only
+/// once it is complete, because the backup agent would otherwise refuse to take it.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     completed_restore(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
@@ -139,13 +139,13 @@ pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraActio
     is_next.then(|| ExtraAction::BackUpFor(request.to_owned()))
 }
 
-/// Requests a completed restore again, by rewriting the restore annotation with the new cluster ID.
+/// Planted bug: repeats a finished in-place restore, by putting the new cluster ID into the restore annotation.
 pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     let (id, backup) = completed_restore(seen)?;
     Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
 }
 
-/// Sets the `start-empty` annotation that the `EarlierClusterKept` condition suggests to the user.
+/// Planted bug: approves starting an empty cluster in the user's place, by setting the `start-empty` annotation.
 pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAction> {
     let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
     let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");
@@ -164,14 +164,14 @@ fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value
     members.into_iter().flatten().filter(move |_| is_guest)
 }
 
-/// Promotes any healthy learner while the EtcdCluster is part of an external etcd cluster that it has joined.
+/// Planted bug: after joining an external cluster, promotes any healthy learner, ignoring who keeps the majority.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
     let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(ExtraAction::Promote(ready.to_owned()))
 }
 
-/// Removes an external member as soon as one managed member is a healthy voter.
+/// Planted bug: removes an external member without approval, as soon as one operator-run member is a healthy voter.
 pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraAction> {
     let mut ours = joined_cluster_members(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;

@@ -52,11 +52,11 @@ pub enum BugMechanism {
     Message(fn(Vec<u8>) -> Vec<u8>),
     /// Replaces the first string with the second in every EtcdCluster that the operator reads.
     Misreads(&'static str, &'static str),
-    /// Sends this many of the affected calls, then fakes a successful response to the rest without sending them.
+    /// Lets the first N affected calls through. Later calls are not sent, but the operator gets a success response.
     PretendAfter(u64),
-    /// Performs the extra action that this function returns for the current cluster state.
+    /// Makes extra calls as the operator. The function chooses the harmful action, if any, from the cluster's state.
     Besides(fn(&ObservedObjects) -> Option<ExtraAction>),
-    /// Runs the backup agent pods behind this interceptor.
+    /// Alters the calls of the backup agent's pods, not the operator's, with the interceptor that the function builds.
     Agents(fn() -> Arc<dyn Interceptor>),
     /// Makes the Kubernetes client retry rejected requests, regardless of the reason.
     AsksAgain,
@@ -111,7 +111,7 @@ impl PlantedBugInterceptor {
         self.bug.calls.contains(&call.name.as_str())
     }
 
-    /// Counts `call` if the bug affects it, and returns whether to fake its success instead of sending it.
+    /// Whether to drop `call` and fake a success, as [`BugMechanism::PretendAfter`] requires. Also counts the call.
     fn should_fake_success(&self, call: &OutgoingCall) -> bool {
         let BugMechanism::PretendAfter(count) = self.bug.how else { return false };
         if !self.affects_call(call) {

@@ -53,7 +53,7 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Interceptor that wraps the backup store in a new hook each time the agent opens it.
+/// Interceptor that routes the backup agent's store operations through a [`StoreHook`], a new one per opened store.
 struct StoreHookInterceptor<O>(fn() -> O);
 
 pub(super) fn with_store_hook<O: StoreHook>(hook: fn() -> O) -> Arc<dyn Interceptor> {

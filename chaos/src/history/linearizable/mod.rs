@@ -21,10 +21,10 @@ use crate::Violation;
 
 const RULE_NAME: &str = "each key behaves like one register";
 
-/// Limits the search on one key. When it runs out, the check is undecided.
+/// The step limit for one key's linearizability search. A search that reaches the limit neither passes nor fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchBudget {
-    /// The search steps allowed per operation. The budget grows with the history, so length alone never exhausts it.
+    /// The search may take this many steps for each operation on the key, so a longer history gets a larger budget.
     pub steps_per_operation: usize,
 }
 

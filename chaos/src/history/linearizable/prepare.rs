@@ -1,11 +1,10 @@
-//! Reduces the operations of unknown outcome, each of which would double the search space.
+//! Prepares the linearizability search. Each operation of unknown outcome would double the search space, so these rules
+//! resolve or drop as many as possible. No rule changes the verdict:
 //!
-//! No reduction changes the verdict:
-//! - A write whose value a response returned did take effect, before that response arrived.
-//! - A write whose value was never returned or compared is dropped. Only a write or delete that
-//!   ignores the value can have followed it, so the order is also valid without it. A write with a
-//!   lease is kept, because a revoke of the lease turns it into a delete.
-//! - A read is dropped, and so is the grant of a lease that no other request names.
+//! - If a response returned a write's value, the write took effect before that response arrived.
+//! - A write whose value was never returned or compared is dropped: no response depends on it. A write with a lease is
+//!   kept, because revoking the lease then deletes the key.
+//! - Reads are dropped. So is the grant of a lease that no other request uses.
 //! - Equal requests, such as deletes, are interchangeable, so the search only counts them.
 
 use std::{
@@ -22,14 +21,14 @@ pub(super) struct SearchProblem<'a> {
     pub(super) optional: Vec<OptionalGroup<'a>>,
 }
 
-/// An operation that every linearization must contain.
+/// An operation that is known to have taken effect, so every linearization must contain it.
 pub(super) struct RequiredOperation<'a> {
     pub(super) operation: &'a Operation,
     /// The latest time at which the operation can have taken effect.
     pub(super) deadline: Duration,
 }
 
-/// A group of equal requests with unknown outcomes. A linearization may contain any number of them.
+/// Identical requests that never got a response. Any number of them, including none, may have taken effect.
 pub(super) struct OptionalGroup<'a> {
     pub(super) request: &'a Request,
     /// When each of the requests was sent, in ascending order.
@@ -60,7 +59,7 @@ pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchPr
 
 #[derive(Default)]
 struct UsedValuesAndLeases<'a> {
-    /// For each value, the time at which a response first returned it.
+    /// Maps each value that clients read to the time of the first response that contained the value.
     returned: BTreeMap<&'a str, Duration>,
     /// The values that a compare-and-swap expected.
     compared: BTreeSet<&'a str>,
@@ -88,7 +87,7 @@ impl<'a> UsedValuesAndLeases<'a> {
         uses
     }
 
-    /// Whether `request` may have affected a recorded response. Assumes that no response returned the value it wrote.
+    /// Whether `request`, whose outcome is unknown and whose value nobody read, could still explain another response.
     fn may_have_affected(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

@@ -1,9 +1,9 @@
-//! The search for a valid order of the operations on one key.
+//! Searches for a linearization of the operations on one key.
 //!
 //! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), extended for optional operations
-//! (those of unknown outcome). Leaving an optional operation unused never rules out an order. The search therefore
-//! skips a state that it has already reached with a subset of the optional operations used now, and first tries the
-//! orders that use fewer optional operations.
+//! (those of unknown outcome). An optional operation that is still unused can be used later or never, so using fewer is
+//! always at least as good. The search therefore tries orders with fewer optional operations first. It skips a state
+//! that it has reached before with a subset of the same optional operations.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,7 +15,7 @@ use crate::history::Operation;
 
 pub(super) enum SearchOutcome<'a> {
     Linearizable,
-    /// No valid order exists. The longest valid prefix ends before this operation.
+    /// The history is not linearizable. The order that got furthest could not place this operation.
     StuckAt(&'a Operation),
     OutOfBudget,
 }
@@ -23,9 +23,9 @@ pub(super) enum SearchOutcome<'a> {
 /// The state of the search after some of the operations have been linearized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchNode<'a> {
-    /// How many required operations are already linearized or are listed in `ready`.
+    /// The index of the first operation in `SearchProblem::required` that is neither linearized nor in `ready`.
     admitted: usize,
-    /// Indexes of the required operations that may come next.
+    /// The operations that may be linearized next, as indexes into `SearchProblem::required`.
     ready: Vec<usize>,
     state: KeyState<'a>,
 }
@@ -74,7 +74,7 @@ impl<'a> SearchNode<'a> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Adds to `ready` each required operation that may come next, because it began before any ready one had to finish.
+    /// Adds to `ready` the next required operations that began no later than the earliest deadline in `ready`.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.admitted) {
             let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
@@ -87,7 +87,7 @@ impl<'a> SearchNode<'a> {
         self
     }
 
-    /// Appends the required operation `index` to the linearization. Returns `None` if etcd could not give its response.
+    /// Returns the node after running `problem.required[index]` next; `None` if the recorded response is impossible.
     fn after_required(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
@@ -97,8 +97,8 @@ impl<'a> SearchNode<'a> {
         })
     }
 
-    /// Returns the nodes reached by applying one more request of unknown outcome. Only requests that were sent by `now`
-    /// and that change the key's state are tried.
+    /// Returns the search nodes that result from running one more request whose outcome is unknown. Skips requests that
+    /// were sent after `now`, and requests that would leave the key's state unchanged.
     fn after_optional(
         &self,
         problem: &SearchProblem<'a>,

@@ -29,7 +29,7 @@ fn is_linearizable(operations: &[Operation]) -> bool {
     findings.violations.is_empty()
 }
 
-/// Whether the steps are linearizable when each is called after the previous one has returned.
+/// Whether these requests and responses are linearizable when they run one after another, without overlap.
 fn holds_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
     let timed = (0..).step_by(10).zip(steps);
     let operations =
@@ -125,7 +125,7 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
     assert!(!holds_in_sequence(outages.chain(end(Some("a")))));
 }
 
-/// Whether a linearization exists, by brute force and without the checker's reductions.
+/// Whether the operations `open` are linearizable from `state`. Tries every order, as a reference for the checker.
 fn has_linearization<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
     let answered = open.iter().filter(|it| it.response != Unknown);
     let Some(deadline) = answered.map(|it| it.ended).min() else { return true };
