@@ -1,6 +1,6 @@
 //! The command-line interface: subcommands, options and help text.
 //!
-//! Invariant: every option that a reproduce command uses can also be passed by hand.
+//! Invariant: a printed command for reproducing a run uses only options that a user can also type.
 
 mod args;
 pub mod commands;
@@ -141,8 +141,8 @@ pub struct CheckDeterminism {
     pub seeds: u64,
 }
 
-/// Parses a report path. Rejects `.scenario` files, because omitting the report's name would overwrite the first
-/// scenario argument.
+/// Parses a report's output path. Rejects a `.scenario` path: if the user forgets the option's value, the first
+/// scenario argument takes its place, and that file would be overwritten.
 fn parse_report_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {

@@ -1,6 +1,6 @@
-//! Translates manifests, patches and observations for a third-party operator, using its adapter.
+//! Translates manifests, patches and observations for another project's operator, using that operator's adapter.
 //!
-//! Invariants: rules specific to this project's operator are not applied to other operators.
+//! Invariant: checks that are specific to this project's operator are not applied to other operators.
 
 use chaos::{
     Observation,
@@ -75,7 +75,7 @@ pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -
     manifest
 }
 
-/// Translates an EtcdCluster spec patch, or returns `None` if the adapter has no equivalent.
+/// Converts a patch of an EtcdCluster's spec into a patch for another operator's resource. `None` if unsupported.
 pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
     let (change, value) =
         SPEC_FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
@@ -83,8 +83,8 @@ pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Op
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
 
-/// Adjusts an observation for a third-party operator. If `endpoint` has no host, fills in the address of a ready pod
-/// from `addresses`.
+/// Fits `observation` to another project's operator. Clears `forbidden_acts`, and any memory limit or volume size that
+/// the spec does not set. If `endpoint` has no host, fills in the address of a ready pod from `addresses`.
 pub(super) fn adapt_observation(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,

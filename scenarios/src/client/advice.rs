@@ -20,7 +20,7 @@ impl User {
         Ok(())
     }
 
-    /// Returns the recommended command that the user should run now, if any.
+    /// Returns the next command, recommended by the cluster's status, that the simulated user should run now, if any.
     pub(crate) fn due_advice(&self, resource: &ObservedCluster) -> Option<Advice> {
         self.advice.lock().take_due_advice(resource, self.elapsed())
     }

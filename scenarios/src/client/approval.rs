@@ -1,6 +1,6 @@
-//! Sets user annotations, such as the approval of a quorum recovery.
+//! Sets the annotations with which a user approves or requests an action, such as a quorum recovery.
 //!
-//! An approval is parsed from the command in a status condition and applied verbatim, even if it is outdated.
+//! Approvals are copied unchanged from the `kubectl annotate` command in a status condition, even if outdated.
 
 use chaos::{
     inspect::pods,
@@ -28,7 +28,7 @@ impl User {
         Ok(())
     }
 
-    /// Sets the saved approval, even if the cluster has changed since.
+    /// Sets the approval annotation that `save_approval` remembered, even if the approval is outdated by now.
     pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };

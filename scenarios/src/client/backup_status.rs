@@ -1,4 +1,4 @@
-//! Reads the status and annotations of EtcdBackups. The invariants in the `chaos` crate verify what these report.
+//! Reads the status and annotations of EtcdBackups, as input for the backup invariants in the `chaos` crate.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use super::{
     manual_edits::ETCD_BACKUPS,
 };
 
-/// The annotation on the safety backup that precedes an in-place restore. Its value is the old cluster ID and the
-/// backup to restore.
+/// The annotation that marks an EtcdBackup as taken just before an in-place restore. Its value names the replaced etcd
+/// cluster's ID and the backup that is being restored.
 const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 impl User {

@@ -1,7 +1,7 @@
 //! Requests backups and restores, and checks their contents.
 //!
-//! Invariants: etcd acknowledges the write of a marker key before each backup is requested, so a backup that lacks the
-//! marker has lost an acknowledged write.
+//! Invariant: before each backup is requested, a marker key gets a new value and etcd acknowledges the write. A
+//! restored cluster without that value has therefore lost an acknowledged write.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug)]
 pub(super) struct RequestedBackup {
     name: String,
-    /// The value of the marker key when the backup was requested.
+    /// The value written to `BACKUP_MARKER_KEY` just before the backup was requested. A restore must bring it back.
     content: String,
 }
 
@@ -79,7 +79,7 @@ impl User {
         merge_patch(&self.api(ETCD_CLUSTERS), name, &patch).await.context("patch the EtcdCluster")
     }
 
-    /// Writes the marker key, then creates an EtcdBackup.
+    /// Creates an EtcdBackup. First writes a new value to `BACKUP_MARKER_KEY`, which the backup must then contain.
     pub(crate) async fn request_backup(&self, cluster: &Cluster) -> WorldResult {
         self.ensure_backup_pvc().await?;
         let content = self.world.clock().elapsed().as_millis().to_string();
@@ -101,7 +101,7 @@ impl User {
         .await
     }
 
-    /// Overwrites the marker key, then requests an in-place restore of the latest backup.
+    /// Requests an in-place restore of the latest backup. First changes `BACKUP_MARKER_KEY`, for the restore to undo.
     pub(crate) async fn restore_latest_backup(&self, cluster: &Cluster) -> WorldResult {
         let backup = self.last_backup.lock().clone().map(|backup| backup.name);
         self.put_backup_marker("spoilt".to_owned()).await?;
@@ -156,7 +156,7 @@ impl User {
         Ok((status["phase"] != "Completed").then_some(why))
     }
 
-    /// Returns an error message unless the marker key has the value that was written just before the latest backup.
+    /// Checks that `BACKUP_MARKER_KEY` has the value written just before the latest backup. Describes any mismatch.
     pub(crate) async fn check_backup_readable(&self) -> UserResult<Option<String>> {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 
-/// The default etcd backend quota in scenarios. It equals the volume size, because the operator reports `Degraded` if
-/// the quota is larger.
+/// The etcd backend quota that scenarios use by default. It is no larger than the default volume size, because the
+/// operator reports `Degraded` for a quota that does not fit the volume.
 const DEFAULT_QUOTA_BYTES: i64 = 1 << 30;
 
 /// etcd's own default backend quota. Clusters that the operator does not manage use it.
@@ -20,8 +20,8 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the backend quota is derived from the volume size. Otherwise the quota is 1 GiB, or 2 GiB if the
-    /// scenario writes more than 512 MiB or joins an external cluster.
+    /// Whether the spec leaves etcd's backend quota to be derived from the volume size. If false, the spec sets 1 GiB,
+    /// or 2 GiB when the scenario writes more than 512 MiB or joins an external cluster.
     pub quota_follows: bool,
 }
 
@@ -52,8 +52,8 @@ impl Cluster {
         spec
     }
 
-    /// Returns a second cluster with `size` members. This cluster's name is a prefix of the new name, as often happens
-    /// in a shared namespace.
+    /// Returns the settings of a second cluster with `size` members. Its name starts with this cluster's name, because
+    /// such overlapping names are common in a shared namespace.
     #[must_use]
     pub fn second_cluster(&self, size: u32) -> Self {
         Self {
@@ -71,7 +71,7 @@ pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }
 
-/// If `spec` joins an external cluster, raises its backend quota to etcd's default, which that cluster uses.
+/// If `spec` joins an external etcd cluster, raises the spec's backend quota to match that cluster's default 2 GiB.
 pub(super) fn raise_quota_for_join(spec: &mut Value) {
     if spec.pointer("/bootstrap/join").is_some() {
         raise_backend_quota(spec);

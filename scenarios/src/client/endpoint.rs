@@ -17,14 +17,14 @@ pub(super) const CLIENT_PORT: u16 = 2379;
 /// The client endpoint that the EtcdCluster's status last reported.
 pub(super) struct Endpoint {
     dialer: MemberDialer,
-    /// Connects to members as an application that has its own client certificate.
+    /// Connects to members with an EtcdUser's client certificate, instead of the cluster's own client Secret.
     app_dialer: MemberDialer,
     reported: Mutex<Option<ClientEndpoint>>,
     /// The endpoint of the external members, which clients use as a fallback.
     external: Mutex<Option<ClientEndpoint>>,
 }
 
-/// How long to wait for the cluster's endpoint to serve a read before falling back to the external members.
+/// How long the EtcdCluster's endpoint has to answer a test read. After that, clients use the external members.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Endpoint {

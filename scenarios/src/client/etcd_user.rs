@@ -1,6 +1,6 @@
-//! An application that uses an EtcdUser's certificate and key prefix.
+//! Simulates an application that connects to etcd with an EtcdUser's certificate, to test the user's permissions.
 //!
-//! It keeps using the last certificate it read, even after the EtcdUser and its Secret are deleted.
+//! The application keeps using the last certificate that it read, even after the EtcdUser and its Secret are deleted.
 
 use std::time::Duration;
 
@@ -58,8 +58,8 @@ impl User {
         self.delete(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
     }
 
-    /// Checks the EtcdUser's permissions, and returns a message if they are wrong. A write inside its key prefix must
-    /// succeed exactly if `admitted` is true. A write outside the prefix must always be denied.
+    /// Tries two writes as the EtcdUser, and returns a message if a result is wrong. A write inside the user's key
+    /// prefix must succeed if `admitted` is true and fail otherwise. A write outside the prefix must always fail.
     pub(crate) async fn check_etcd_user_access(
         &self,
         admitted: bool,

@@ -1,8 +1,8 @@
-//! External etcd members that the user runs in a StatefulSet, without an operator: bootstrapping them, adding them to a
-//! cluster, and removing them.
+//! Manages external etcd members, which the simulated user runs in a StatefulSet without an operator. Can bootstrap
+//! such members, add them to a cluster, and remove them.
 //!
-//! Clients use their address in addition to the EtcdCluster's. [`ScenarioState`](crate::scenario::state::ScenarioState) checks
-//! when these actions are valid.
+//! Test clients fall back to these members if the EtcdCluster does not answer.
+//! [`ScenarioState`](crate::scenario::state::ScenarioState) checks when each action is valid.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 /// The first etcd release with the `--max-learners` flag.
 const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
-/// The time that the operator gets to notice members that were added by hand.
+/// How long to wait for `status.members` to list manually added external members as voters.
 const VOTER_WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
@@ -57,8 +57,8 @@ impl User {
         self.approve(cluster).await
     }
 
-    /// Does what the status tells the user to do before setting `annotation`. Before a member removal, orphans the
-    /// external pods so that they are not recreated. Before a quorum recovery or a restore, deletes them.
+    /// Performs the manual step that the status asks for before `annotation` is set. For a member removal, orphans the
+    /// external members' pods so that nothing recreates them. For a quorum recovery or a restore, deletes those pods.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
@@ -94,8 +94,8 @@ impl User {
         self.await_external_voters(&cluster.name, size).await
     }
 
-    /// Waits until `status.members` lists `count` external members as voters, as the documentation instructs. Otherwise
-    /// an operator that cannot reach etcd might stop its own pods, unaware that the external members would lose quorum.
+    /// Waits until `status.members` lists `count` external members as voters, as the docs tell users to do. An operator
+    /// that has not seen these voters might stop its own pods, and so cost the external members their quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
         while started.elapsed() < VOTER_WAIT_TIMEOUT {

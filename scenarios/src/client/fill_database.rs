@@ -1,7 +1,7 @@
-//! Fills the etcd database, and empties it again.
+//! Fills the etcd database with filler data, and deletes that data again.
 //!
-//! The keys do not overlap with client traffic. A simulated database only grows in reported size; a real one receives
-//! the bytes. Reaching the quota counts as success.
+//! Filler keys are separate from the test clients' keys. A simulated database only reports a larger size; a real one is
+//! actually written to. If etcd's quota is reached first, filling stops without an error.
 
 use std::time::Duration;
 
@@ -49,8 +49,8 @@ impl User {
         delete_and_compact(client).await.map_err(|it| etcd_error(&it))
     }
 
-    /// Grows the simulated database to `bytes` without real writes; 0 deletes the filler data. Retries while no member
-    /// accepts writes, as during restarts. Returns `false` if etcd is not simulated.
+    /// Makes the simulated database report `bytes` of filler data, without real writes; 0 removes the filler. Retries
+    /// while no member accepts writes, such as during restarts. Returns `false` if etcd is not simulated.
     async fn set_simulated_filler(&self, cluster: &str, bytes: u64) -> UserResult<bool> {
         let Some(simulated) = self.world.pods() else { return Ok(false) };
         let grow = |pod: &str| simulated.runtime.grow_database(NAMESPACE, pod, bytes);

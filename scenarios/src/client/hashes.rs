@@ -1,6 +1,6 @@
 //! Checks that all members have the same data, like `etcdctl endpoint hashkv --cluster`.
 //!
-//! Invariants: hashes are compared only if they cover the same revisions, so clients may keep writing.
+//! Invariant: only hashes of the same revision range are compared, so concurrent writes cause no false mismatch.
 
 use std::{fmt::Display, time::Duration};
 

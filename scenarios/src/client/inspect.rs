@@ -1,4 +1,4 @@
-//! Reads a cluster's Kubernetes objects and the backup store, for the checks (oracles) of unscripted scenarios.
+//! Reads a cluster's Kubernetes objects, disks and backup store, for checks in randomly generated scenarios.
 
 use bytes::Bytes;
 use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_files};
@@ -43,13 +43,13 @@ impl User {
         Ok(FlattenedObjects::from_objects(&objects, name, uid))
     }
 
-    /// Whether the pod has etcd data: either its member responds, or the pod is on a node and its volume holds
-    /// committed Raft entries. In worlds where volumes cannot be inspected, only the first condition is checked.
+    /// Whether the pod has etcd data. True if its member answers. In a simulation, also true if the pod is scheduled
+    /// and its volume holds committed Raft entries.
     pub(crate) fn has_data(&self, pod: &ObservedPod) -> bool {
         !self.members_with_data(pod).is_empty()
     }
 
-    /// Returns the IDs of the members whose data the pod has. A learner that has received no entry has no data.
+    /// Returns the IDs of the members that answer in `pod` or have committed Raft entries on its volumes.
     pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
         let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());

@@ -10,8 +10,8 @@ use kube::{
 
 use super::{UserResult, kubernetes_error};
 
-/// The kinds to list, as `(group, version, kind, plural, is_namespaced)`. Events are left out because they remain for
-/// an hour by design, and Endpoints because they follow their Service.
+/// The kinds checked for leftover objects, as `(group, version, kind, plural, is_namespaced)`. Not checked: Events,
+/// which Kubernetes keeps for an hour by design, and Endpoints, which are deleted with their Service.
 const LISTED_KINDS: [(&str, &str, &str, &str, bool); 12] = [
     ("apps", "v1", "StatefulSet", "statefulsets", true),
     ("apps", "v1", "ControllerRevision", "controllerrevisions", true),
@@ -31,8 +31,8 @@ const LISTED_KINDS: [(&str, &str, &str, &str, bool); 12] = [
 const NAMESPACE_DEFAULT_OBJECTS: [&str; 2] =
     ["ConfigMap/kube-root-ca.crt", "ServiceAccount/default"];
 
-/// Marks Secrets written by cert-manager, which keeps them when their Certificate is deleted (see "Cleaning up Secrets
-/// when Certificates are deleted" in its documentation).
+/// The annotation that identifies Secrets written by cert-manager. By design, such a Secret outlives its Certificate
+/// (cert-manager documentation, "Cleaning up Secrets when Certificates are deleted").
 const CERT_MANAGER_ANNOTATION: &str = "cert-manager.io/certificate-name";
 
 pub(super) struct ListedObject {

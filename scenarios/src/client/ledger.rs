@@ -1,5 +1,5 @@
-//! A client that detects lost writes with a chain of compare-and-swaps on one key (the ledger). It runs through every
-//! outage, restore and deletion of the cluster.
+//! A client that detects lost writes. It keeps updating one key with compare-and-swap, each time expecting its own last
+//! write. The client keeps running through every outage, restore and deletion of the cluster.
 
 use std::{
     sync::{Arc, Weak},
@@ -18,7 +18,7 @@ const LEDGER_KEY: &str = "scenarios/ledger";
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
-    /// Starts the ledger client. It stops when the returned ledger is dropped.
+    /// Starts a background client that detects lost writes. The client stops when the returned `Ledger` is dropped.
     pub(crate) fn start_ledger(&self) -> Arc<Mutex<Ledger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::inputs::{Yaml, placeholder::PlaceholderValues};
 
-/// The last observed values of manifest placeholders, kept so that they can be used after the cluster is deleted.
+/// The cluster's last seen UIDs and revision, so that manifest placeholders can be filled in after it is deleted.
 #[derive(Debug, Default)]
 pub(super) struct LastPlaceholderValues {
     uid: Option<String>,

@@ -54,7 +54,7 @@ pub use runner_support::Leftovers;
 use self::{endpoint::Endpoint, members::MemberClients};
 use crate::oracles::advice::SimulatedUser;
 
-/// The names of the user's objects that have PVCs but are not EtcdClusters.
+/// Names of objects that the simulated user creates and whose PVCs need cleanup: the backup PVC and the external etcd.
 pub(crate) const OBJECTS_WITH_PVCS: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 
@@ -78,11 +78,11 @@ pub struct User {
     requested_restore: Mutex<Option<backups::RequestedRestore>>,
     restore_target: Mutex<Option<restore_target::RecordedTarget>>,
     etcd_user_secret: Mutex<Option<String>>,
-    /// The `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
+    /// The `spec.bootstrap` that the cluster was created with. Kept so that the original manifest can be reapplied.
     original_bootstrap: Mutex<Option<serde_json::Value>>,
-    /// Whether a user-owned Service selects pods by a label.
+    /// Whether the simulated user has created its own Service, whose label selector must match only members.
     has_label_service: Mutex<bool>,
-    /// Whether the scenario writes too much data for the default quota.
+    /// Whether the scenario writes so much data that etcd's backend quota must be raised from 1 GiB to 2 GiB.
     pub(crate) writes_much: Mutex<bool>,
     placeholders: Mutex<manifests::LastPlaceholderValues>,
     advice: Mutex<SimulatedUser>,
@@ -146,12 +146,12 @@ type ObservationWithEndpoint = (Observation, Option<ClientEndpoint>);
 type ClusterAndPods = (Option<status::ClusterWithEndpoint>, Vec<PodWithAddress>);
 
 impl User {
-    /// Returns an observation of `cluster` and its client endpoint. `is_first` is true for the scenario's main cluster,
-    /// whose observation includes the external members.
+    /// Returns an observation of `cluster` and its client endpoint. If `is_main_cluster` is true, the observation also
+    /// includes the external members.
     async fn observe_cluster(
         &self,
         cluster: &str,
-        is_first: bool,
+        is_main_cluster: bool,
     ) -> UserResult<ObservationWithEndpoint> {
         let (found, mut pods) = self.read_cluster_and_pods(cluster).await?;
         let (resource, endpoint) = found.map_or((None, None), |found| (Some(found.0), found.1));
@@ -160,7 +160,7 @@ impl User {
             pods.retain(|(pod, _)| pod.created >= resource.created);
         }
         let own = pods.len();
-        if is_first {
+        if is_main_cluster {
             pods.extend(self.read_external_pods().await?);
         }
         let addresses: Vec<_> = pods.iter().map(|(_, address)| address.clone()).collect();

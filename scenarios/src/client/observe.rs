@@ -1,8 +1,8 @@
 //! Observes a simulated cluster by reading its in-process state instead of sending requests. Parsed objects are cached,
 //! since most observations find no change.
 //!
-//! Invariants: the result is what the API server and the members would respond right now; a member that the user cannot
-//! reach is not observed.
+//! Invariants: the result equals what real requests to the API server and the members would return right now. A member
+//! that the simulated user cannot reach over the network is reported as not answering.
 
 use std::sync::Arc;
 
@@ -114,7 +114,7 @@ impl<T: DeserializeOwned> ParseCache<T> {
     }
 }
 
-/// The number of Raft entries by which a member may lag and still count as serving linearizable reads.
+/// A simulated member that is at most this many Raft entries behind is assumed able to serve linearizable reads.
 const MAX_APPLY_LAG_ENTRIES: u64 = 4;
 
 /// Returns the status that each pod's member would report if queried, computed from the in-process `snapshots`.
@@ -145,7 +145,7 @@ pub(super) fn member_statuses(
     statuses.collect()
 }
 
-/// Whether a majority of voters report `leader` as their leader. A paused leader may not know that it was replaced.
+/// Whether a majority of voters follow `leader`. Its own claim is not enough: a paused leader may have been replaced.
 fn has_quorum(leader: &StatusSnapshot, reachable: &[Option<StatusSnapshot>]) -> bool {
     let follows = |id: u64| {
         let mut all = reachable.iter().flatten();

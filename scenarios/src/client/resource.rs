@@ -31,7 +31,7 @@ impl User {
         self.check_adapter_fields(cluster, &resource.data).await
     }
 
-    /// Returns the `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
+    /// Returns the `spec.bootstrap` that the cluster was created with, even if the spec has changed since.
     pub(crate) fn original_bootstrap(&self) -> Option<Value> {
         self.original_bootstrap.lock().clone()
     }

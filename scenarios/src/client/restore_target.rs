@@ -1,6 +1,6 @@
-//! Records the cluster's contents as a target for point-in-time recovery, and compares the cluster with it later.
+//! Tests point-in-time recovery: records all keys at one revision (the restore target) and compares them afterwards.
 //!
-//! Invariants: the contents are read at one revision, and compared with what etcd serves, not with the backup store.
+//! Invariant: the comparison uses the keys that etcd serves, never the contents of the backup store.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,8 +16,8 @@ const LEASED_KEY: &str = "scenarios/leased";
 const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
 const LEASE_TTL_SECS: i64 = 36_000;
 
-/// How long to wait after recording the restore target before assuming that it is archived. The status says
-/// `following: true` even while the log archiver lags slightly, and the operator refreshes it only periodically.
+/// How long after recording a recovery point the test assumes that it is archived. The status cannot confirm this: it
+/// says `following: true` even while the archiver lags slightly, and is refreshed only periodically.
 const STATUS_UPDATE_DELAY: Duration = Duration::from_secs(45);
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
@@ -82,8 +82,8 @@ impl User {
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await
     }
 
-    /// Records all keys as the restore target. First writes a leased key and a multi-key transaction, which client
-    /// traffic does not produce.
+    /// Saves all keys and the current revision as the state that a later point-in-time recovery must reproduce. First
+    /// writes a leased key and a multi-key transaction, so that the recovery is tested on those too.
     pub(crate) async fn record_restore_target(&self) -> WorldResult {
         let recorded = self.retry_etcd(async |client| {
             let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
@@ -102,7 +102,7 @@ impl User {
         Ok(())
     }
 
-    /// Returns why the backup store may not cover the restore target yet, or `None` if it does.
+    /// Checks that continuous backup has archived the recorded recovery point. If not, returns what is still missing.
     pub(crate) async fn check_target_archived(&self, cluster: &str) -> UserResult<Option<String>> {
         let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = recorded else {
@@ -144,8 +144,8 @@ impl User {
         Ok(())
     }
 
-    /// Checks that the cluster's keys exactly match the restore target, and returns the first difference. Does nothing
-    /// unless a restore was requested. Clients must not have written since the restore.
+    /// After a point-in-time recovery, compares all keys with the recorded target and describes the first difference.
+    /// Returns `None` if no recovery was requested. Call this before clients write again.
     pub(crate) async fn check_target_restored(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);
@@ -157,7 +157,7 @@ impl User {
         Ok(differs)
     }
 
-    /// Returns the first key of the restore target that was lost, if any. Later client writes are allowed.
+    /// Checks that no key recorded for point-in-time recovery is lost, and describes any loss. Allows newer writes.
     pub(crate) async fn check_target_readable(&self) -> UserResult<Option<String>> {
         let target = self.restore_target.lock().clone();
         match target {

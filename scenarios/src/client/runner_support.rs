@@ -18,7 +18,7 @@ use super::{
     third_party_tools, user_objects,
 };
 
-/// How often the client endpoint is re-read from the status while the acknowledged writes are being read back.
+/// While verifying that acknowledged writes are readable, the client re-reads its endpoint from the status this often.
 const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The objects that remain after a cluster is deleted, each as `Kind/name`.
@@ -141,8 +141,8 @@ impl User {
         }
     }
 
-    /// Tells a simulated world whether it may skip work that matters only under faults, to run faster. Set this to
-    /// false some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
+    /// Lets simulated hosts skip heartbeats while `fault_free` is true, to run faster. Reset it at least five seconds
+    /// before the next fault, or hosts may detect the fault late; see [`Net::rest`](simulator::net::Net::rest).
     pub(crate) fn set_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(fault_free);
@@ -156,7 +156,7 @@ impl User {
         kubernetes.map(|it| it.with_api(|api| api.churn_counts().clone())).unwrap_or_default()
     }
 
-    /// Returns how often each event that fuzzing must cover, such as a stale read, occurred in the operator's calls.
+    /// Counts the fuzzing coverage targets, such as a stale read, that the operator's calls have hit, by target name.
     pub(crate) fn situation_counts(&self) -> BTreeMap<String, u64> {
         self.world.wire().map(|it| it.situation_counts()).unwrap_or_default()
     }

@@ -27,7 +27,7 @@ impl User {
     }
 }
 
-/// Returns the event's latest timestamp. Recorders that use `series` leave the legacy fields empty.
+/// Returns when the Event last occurred. Checks all its timestamps, since each event recorder sets different ones.
 fn last_seen(event: &Event) -> Option<jiff::Timestamp> {
     let series = event.series.as_ref().and_then(|it| it.last_observed_time.as_ref());
     let last = event.last_timestamp.as_ref().map(|it| it.0);

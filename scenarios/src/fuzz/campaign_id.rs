@@ -1,4 +1,4 @@
-//! Identifies the build and the shard that run a part of a campaign.
+//! The build version and shard number that identify one part of a fuzzing run that is split across machines.
 
 use std::{str::FromStr, sync::LazyLock};
 

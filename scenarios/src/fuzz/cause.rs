@@ -1,4 +1,4 @@
-//! The cause of a failure: the key by which campaigns group failures and recognize known ones.
+//! Derives a `Cause` from a failed run. Fuzzing uses causes to group duplicate failures and to recognize known bugs.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -14,10 +14,10 @@ use crate::{
     },
 };
 
-/// The planner counts as stuck once it has spent this long on one action or waiting reason.
+/// A failure is blamed on a stuck planner if the operator spent this long on one action, or waiting for one reason.
 const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Invariants that several unrelated bugs can violate. To tell those bugs apart, the cause includes the evidence text.
+/// Invariants that several unrelated bugs can violate. Their failures are also grouped by the violation's message.
 const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
     &[NO_ERROR_LOGGED_RULE, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
 
@@ -28,11 +28,11 @@ const MAX_MESSAGE_WORDS: usize = 24;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Cause {
     pub verdict: String,
-    /// The violated invariant, the state that the planner is stuck in, or the symptom.
+    /// What went wrong: the violated invariant's name, what the planner is stuck on, or the normalized error message.
     pub what: String,
-    /// The planner rule that violated the invariant, or in which the planner is stuck.
+    /// The rule of the operator's planner that caused the violation or was stuck, if known.
     pub rule: Option<String>,
-    /// The planner action that sent the request that violated the invariant, or the request type if no action sent it.
+    /// The planner action behind the offending request. If no action sent the request, its type, such as `DELETE pods`.
     pub call: Option<String>,
 }
 
@@ -83,14 +83,14 @@ fn normalize_message(message: &str) -> String {
     words.join(" ")
 }
 
-/// The planner steps and destructive calls of a run, which [`Cause::from_outcome`] uses to classify a failure.
+/// What the operator did during a run: planner decisions and destructive calls. Input to [`Cause::from_outcome`].
 #[derive(Debug, Default)]
 pub(super) struct FailureContext {
     cluster: String,
     calls: Vec<DestructiveCall>,
-    /// The action or waiting reason of the last plan, with its rule; `None` if the planner has nothing to do.
+    /// What the operator's planner last decided to do or wait for, and the deciding rule. `None` if it is idle.
     step: Option<PlannerActivity>,
-    /// The time spent on each activity since the planner was last idle, the user acted, or a fault began or ended.
+    /// Time spent per planner action or wait. Reset when the planner idles, the user acts or a fault starts or ends.
     spent: BTreeMap<PlannerActivity, Duration>,
     now: Duration,
 }
@@ -143,16 +143,16 @@ impl FailureContext {
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
-    /// Returns the action or waiting reason that took the most time, if at least [`STUCK_PLANNER_THRESHOLD`]. The most
-    /// recent one would be a poor key: in a retry loop, it differs from seed to seed.
+    /// Returns the planner activity that took the most time, if that is at least [`STUCK_PLANNER_THRESHOLD`]. The last
+    /// activity is not used, because in a retry loop it varies by seed, so one bug would get several causes.
     fn stuck_step(&self) -> Option<PlannerActivity> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
         (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())
     }
 }
 
-/// Parses the destructive call `text`, and attributes it to the planner rule whose action makes that kind of request.
-/// Other rules that were active at the time are ignored, because they differ between seeds.
+/// Parses the operator request `text`, and finds the planner rule whose action sends that kind of request. Other rules
+/// that were active at the time are ignored: they vary by seed, and would split one bug into several causes.
 fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();

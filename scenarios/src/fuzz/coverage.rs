@@ -1,4 +1,4 @@
-//! Planner coverage: which of the rules, actions and waiting reasons listed in the operator's code runs have reached.
+//! Counts how often test runs have exercised each rule, action and reason for waiting in the operator's planner.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::log_capture::LoggedPlan;
 
-/// Waiting reasons that generated scenarios do not reach, and why. `--require-coverage` skips them.
+/// The planner's reasons for waiting that no generated scenario can trigger, and why. `--require-coverage` skips them.
 const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
     (
@@ -20,7 +20,7 @@ const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The number of plans with each rule, action and waiting reason.
+/// How often the operator's planner used each of its rules, actions and reasons for waiting.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     rules: BTreeMap<String, u64>,
@@ -35,9 +35,9 @@ pub(crate) struct CoverageSection<'a> {
     pub title: &'static str,
     pub total: usize,
     pub reached: &'a BTreeMap<String, u64>,
-    /// The names that no run reached and that are not exempt.
+    /// The rules, actions or reasons for waiting that no run reached, other than those in `exempt`.
     pub never_reached: Vec<&'static str>,
-    /// The exempt names that no run reached, each with the reason for its exemption.
+    /// Items that no run reached but that `--require-coverage` excuses, each with the reason for the exception.
     pub exempt: BTreeMap<&'static str, &'static str>,
 }
 

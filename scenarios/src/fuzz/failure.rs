@@ -25,7 +25,7 @@ pub struct FuzzFailure {
     pub reproduce: String,
     /// The number of instructions in the scenario.
     pub lines: usize,
-    /// Whether an earlier campaign saved the file. Such a file is never changed.
+    /// Whether the scenario file was saved by an earlier fuzzing run. If so, this run never overwrites the file.
     pub is_saved: bool,
     /// Whether shrinking was skipped because its time budget was used up by other failures.
     #[serde(default)]
@@ -55,17 +55,17 @@ pub(crate) fn instruction_count(scenario: &Scenario) -> usize {
     scenario.instructions().count()
 }
 
-/// Returns a copy of `scenario` for saving, with a header comment that describes the failure and with the seed and
-/// planted bug that reproduce it.
+/// Returns a copy of `scenario` that is ready to save as a file. The copy starts with a comment that describes the
+/// failure, and names the seed and planted bug that reproduce it.
 #[must_use]
 pub fn with_failure_header(
     scenario: &Scenario,
     failed: &Attempt,
     planted: Option<&'static PlantedBug>,
-    is_smaller: bool,
+    was_shrunk: bool,
 ) -> Scenario {
     let reason = failed.reason.as_deref().unwrap_or_default();
-    let smaller = if is_smaller { ", then shrunk" } else { "" };
+    let smaller = if was_shrunk { ", then shrunk" } else { "" };
     let story = vec![
         format!("Found by `scenarios fuzz`, seed {}{smaller}.", failed.seed),
         format!("{}: {}", failed.symptom.verdict, reason.replace('\n', " ").trim()),

@@ -9,12 +9,12 @@ use crate::scenario::{
     state::ScenarioState,
 };
 
-/// Checks that a correct operator can pass the scenario. Expectations must come after faults are healed. Only one
+/// Checks that a correct operator can pass the scenario. Every fault must be healed before the next `expect`. Only one
 /// member may lose its data at a time, and only in a cluster of three or more.
 ///
 /// # Errors
 ///
-/// Returns the reason why the scenario is unfair.
+/// Returns the reason why even a correct operator could fail the scenario.
 pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
     if scenario.unscripted {
         return super::unscripted::check(scenario);
@@ -29,10 +29,10 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
     scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
-/// Whether the shrunk scenario `smaller` keeps the actions of `larger` that cause each expected status.
+/// Whether shrinking `larger` to `smaller` kept the actions that each status expectation depends on.
 ///
-/// The exact cause is unknown, so this requires the same cluster size and the same actions since the last
-/// `expect N members`. Without them, even a correct operator might not report the expected status.
+/// If those actions are gone, even a correct operator could fail the expectation. Which actions matter is unknown, so
+/// the cluster size and all actions since the last `expect N members` must be unchanged.
 pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
@@ -55,7 +55,7 @@ fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec
     causes
 }
 
-/// Whether the expectation holds only after specific actions, rather than for every healthy cluster.
+/// Whether `expectation` needs earlier actions to come true. False if any healthy cluster meets it.
 fn depends_on_prior_actions(expectation: &Expectation) -> bool {
     match expectation {
         Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
@@ -72,8 +72,8 @@ struct FairnessChecker {
     may_be_faulty: bool,
     /// The number of members that lost their data since the cluster was last healthy.
     lost: u32,
-    /// Whether the scenario may destroy the data of a majority. This requires that it has no client traffic and
-    /// approves a quorum recovery.
+    /// Whether the scenario is allowed to destroy the data of a majority of members. True only if the scenario has no
+    /// client traffic and approves a quorum recovery.
     may_lose_quorum: bool,
 }
 

@@ -1,7 +1,7 @@
-//! Counts how many of a scenario's faults *landed* (were actually injected), based on the events of its run.
+//! Counts how many of a scenario's faults were actually injected, based on the events of its run.
 //!
-//! A repeating fault, or one with several targets, counts once. A fault does not land if it only extends an identical
-//! active fault, or if it waits for an operator call that is never made.
+//! A repeating fault, or one with several targets, counts once. A fault counts as not injected if the same fault was
+//! already active, or if the operator call that should trigger it never came.
 
 use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
 
@@ -13,18 +13,18 @@ use crate::{
     scenario::{Action, Instruction, Scenario},
 };
 
-/// The numbers of scheduled faults that were injected (`landed`), missed, or not yet due.
+/// Counts a scenario's faults by outcome: injected (`landed`), never injected, or still ahead when the run ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCounts {
     pub landed: u64,
     /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
     pub missed: u64,
-    /// Faults that may not have been due yet when a failure ended the run early. They do not count as missed.
+    /// Faults whose time may not have come because a failure ended the run early. They do not count as missed.
     pub not_due: u64,
 }
 
 impl FaultCounts {
-    /// Returns the fraction of due faults that were injected, from 0 to 1, or `None` if no fault was due.
+    /// Returns `landed / (landed + missed)`: the share of faults that were injected. `None` if both counts are 0.
     #[must_use]
     pub fn injected_fraction(&self) -> Option<f64> {
         let due = self.landed + self.missed;
@@ -44,7 +44,7 @@ impl AddAssign for FaultCounts {
 pub(super) struct FaultLog<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// For each instruction known to have run, an upper bound on the time at which it ran.
+    /// Entry `i` is a time by which instruction `i` had certainly run. Ends at the last instruction known to have run.
     executed_by: Vec<Duration>,
     steps_began: Vec<Duration>,
     /// The time and text of each injection.
@@ -93,7 +93,7 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Records that the user action `action` and all instructions before it had been executed by time `at`.
+    /// Finds `action` among the instructions yet to run, and marks it and all earlier ones as executed by time `at`.
     fn advance_to_action(&mut self, action: &str, at: Duration) {
         let (done, started) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
@@ -105,7 +105,7 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    /// Counts the injected and missed faults of a finished run. `situations` counts the operator kills at each call.
+    /// Counts a finished run's injected and missed faults. `situations` says how often each operator kill fired.
     pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
@@ -147,8 +147,8 @@ impl<'a> FaultLog<'a> {
     }
 }
 
-/// Returns false if `scheduled` should have killed the operator at a call but `kills` has no kill left for that call.
-/// Decrements the count of a kill that it finds.
+/// Whether the operator kill in `scheduled` really happened, judging by the remaining counts in `kills`. If so,
+/// decrements the matching count. Always true for a fault that no operator call triggers.
 fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let Some(situation) =

@@ -1,7 +1,7 @@
-//! Generates a scripted scenario from a seed.
+//! Generates a scenario from a seed, by combining predefined kinds of step.
 //!
-//! This module chooses the initial cluster, the theme and optional extras such as a second cluster or a user error.
-//! [`ScenarioGenerator`] writes the individual steps.
+//! This module chooses the initial cluster, the theme (the feature under test, such as restores) and optional extras
+//! such as a second cluster or a user error. [`ScenarioGenerator`] writes the individual steps.
 //!
 //! Invariant: every generated scenario is valid, and a correct operator passes it (see [`super::fairness`]).
 
@@ -29,8 +29,8 @@ use crate::scenario::{
 
 const SECOND_CLUSTER_PROBABILITY: f64 = 0.15;
 
-/// The probability of heavy client traffic. It is low because such traffic takes a fifth of a run's time, and light
-/// traffic already reveals most data loss.
+/// The probability that a generated scenario has heavy client traffic. Kept low: heavy traffic takes a fifth of a run's
+/// time, and light traffic already reveals most data loss.
 const HEAVY_TRAFFIC_PROBABILITY: f64 = 0.25;
 
 /// The probability that the database is pre-filled, so that copying it takes noticeable time.
@@ -129,8 +129,8 @@ fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
     }
 }
 
-/// Generates the theme's opening steps, then one or two random changes under faults, then the theme's later steps. A
-/// theme with a side activity has no step of its own, so it can get a third change.
+/// Generates a scenario's steps: the opening steps of `theme` (the scenario's focus), random changes under faults, and
+/// the theme's remaining steps. There are one or two changes, or up to three if the theme has no step of its own.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
     theme: &Theme,
@@ -158,8 +158,8 @@ fn generate_steps(
     steps
 }
 
-/// Draws the Kubernetes setup for a seed, which is usually the default one. `shares_volumes` forces volumes that every
-/// node can mount.
+/// Picks a random Kubernetes setup (volume topology, admission add-ons) for `seed`; usually the default. If
+/// `shares_volumes` is true, every node can mount every volume.
 pub(super) fn draw_kubernetes_setup(seed: Seed, shares_volumes: bool) -> KubernetesSetup {
     let mut random = seed.stream("surroundings");
     let volumes = match random.random_range(0..10) {

@@ -26,7 +26,7 @@ pub(super) struct RunOutputs<'a> {
     /// The index and per-run HTML pages, if `--html` names a directory or is used with several runs.
     pages: Option<HtmlPages>,
     has_trace_of_a_failure: bool,
-    /// The `--history` file, once the first run has ended.
+    /// The open `--history` file, which receives the client operations. `None` until the first run has ended.
     histories: Option<BufWriter<File>>,
     /// The scenarios for which the "no client operations" warning has been printed.
     without_history: BTreeSet<String>,
@@ -36,7 +36,7 @@ pub(super) struct RunOutputs<'a> {
 struct HtmlPages {
     index: PathBuf,
     folder: PathBuf,
-    /// The prefix of links from the index to the pages in `folder`.
+    /// The URL prefix that the index page puts before a file name to link to a page in `folder`.
     link: String,
     names: Vec<Option<String>>,
 }
@@ -173,7 +173,7 @@ fn check_writable(path: &Path) -> std::io::Result<()> {
     if was_there { Ok(()) } else { fs::remove_file(path) }
 }
 
-/// Writes the output file of `--option`, and names that option in any error.
+/// Writes `text` to `path` atomically. An error names `option`, the command-line flag that supplied the path.
 pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result<(), CommandError> {
     write_atomically(path, text).map_err(|error| write_error(option, path, &error))
 }

@@ -1,7 +1,7 @@
 //! `scenarios planted`: mutation testing, which checks that the harness detects each planted operator bug.
 //!
-//! It tries the fault-free scaling scenario and generated scenarios, and then the built-in scenarios if neither detects
-//! the bug.
+//! Each bug is first run against a scaling scenario without faults and against generated scenarios. If none of these
+//! detects the bug, the built-in scenarios are tried.
 //!
 //! Invariant: a bug only counts as detected if the unmodified operator passes the same scenario with the same seed.
 
@@ -29,7 +29,7 @@ use crate::{
 
 const MAX_SHRINK_ATTEMPTS: u32 = 40;
 
-/// The time limit for starting new shrink attempts. An attempt can take a minute if members fail TLS handshakes.
+/// Shrinking starts no new attempt after this long. One attempt can take a minute if members fail TLS handshakes.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
@@ -110,7 +110,7 @@ struct BugSearch {
     passes: BTreeMap<u64, bool>,
 }
 
-/// Added to a built-in scenario's index to give its run number. Lower run numbers are seeds of generated scenarios.
+/// Scenarios are numbered for the bug search: built-in ones start at this number, and lower numbers are fuzzing seeds.
 const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
 struct BugDetection {

@@ -23,8 +23,8 @@ pub(super) struct RunRecording {
 }
 
 impl RunRecording {
-    /// Records `event` and returns it. Adds the wall-clock duration to a finished step, because the world's clock may
-    /// be virtual.
+    /// Records `event` and returns it. If the event ends a step, first adds the step's wall-clock duration, since the
+    /// event's own times may be simulated.
     pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
         self.log.record_event(&event);
         match &mut event {
@@ -38,7 +38,7 @@ impl RunRecording {
         event
     }
 
-    /// Returns the time, on the world's clock, at which the last completed step ended.
+    /// Returns when the last completed step ended, since the run began: simulated time, or real time on a real cluster.
     pub(super) fn last_step_end(&self) -> Duration {
         self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
     }

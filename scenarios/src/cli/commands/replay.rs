@@ -103,7 +103,7 @@ fn find_reproduce_command(value: &Value) -> Option<&str> {
     })
 }
 
-/// Extracts the first run that did not pass from text output, or the last run if all passed. Ignores CI timestamps.
+/// Finds a reproduce command in text output: that of the first run that did not pass, or else that of the last run.
 fn find_in_text(text: &str) -> Option<RecordedRun> {
     let (mut passed, mut last) = (true, None);
     for line in text.lines() {

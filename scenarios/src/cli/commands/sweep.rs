@@ -1,8 +1,8 @@
-//! `scenarios sweep`: runs a scenario once per fault injection point, either around each operator write or at a fixed
-//! interval.
+//! `scenarios sweep`: reruns a scenario many times, injecting one fault at a different point each time. The points are
+//! just before and after each operator write, or at fixed intervals.
 //!
-//! Each failure is saved as a scenario file that reproduces it. A failure due to extra object creations or deletions
-//! reproduces only in a sweep, because detecting it requires a comparison with a fault-free run.
+//! Each failure is saved as a scenario file that reproduces it. The exception is a run that created or deleted more
+//! objects than a fault-free run: only the sweep makes that comparison, so the saved file passes.
 
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
     Ok(worst)
 }
 
-/// Whether the fault hits only the operator or the API server. If so, no extra objects may be created or deleted.
+/// Whether the fault hits only the operator or the API server. Such a fault must cause no extra creates or deletes.
 fn is_operator_or_api_fault(fault: &Fault) -> bool {
     matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
 }
@@ -100,7 +100,7 @@ fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
     scheduled_faults.collect()
 }
 
-/// Parses the fault sentence `text`, and returns one scheduled fault for each multiple of `every` up to `took`.
+/// Returns copies of the fault written in `text`, one at each multiple of `every` within a run that lasts `took`.
 fn faults_at_intervals(
     text: &str,
     every: Span,

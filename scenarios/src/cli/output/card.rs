@@ -26,7 +26,7 @@ fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
 
 /// Renders the score cards as text. Failures come first, so that they do not scroll the summaries off the screen.
 #[must_use]
-pub fn render_text(cards: &[ScoreCard], setting: &str) -> String {
+pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
     let mut text = String::new();
     for card in cards {
@@ -43,11 +43,11 @@ pub fn render_text(cards: &[ScoreCard], setting: &str) -> String {
         text += &format!("\n{}\n", card.operator);
         text.extend(card.summary_rows().iter().map(|(heading, what)| line(heading, what)));
     }
-    format!("{text}\n{setting}\n")
+    format!("{text}\n{setup_description}\n")
 }
 
 #[must_use]
-pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
+pub fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
     let row = |heading: &str, cell: &dyn Fn(&ScoreCard) -> String| {
         let cells =
             cards.iter().map(|it| format!("<td><b>{}</b>{}</td>", escape(&it.operator), cell(it)));
@@ -70,7 +70,7 @@ pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
          name=\"viewport\" content=\"width=device-width\">\n<title>Score \
          cards</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Score \
          cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{scenarios}</table>\n</body>\n</html>\n",
-        escape(setting)
+        escape(setup_description)
     )
 }
 

@@ -15,7 +15,7 @@ pub struct ConsoleReporter {
     progress: Progress,
     /// Print one line per passing run, for use with many seeds.
     brief: bool,
-    /// Print only failures, runs that left something untested, and the verdict.
+    /// Print only failures, passing runs with untested faults, and the final verdict.
     quiet: bool,
 }
 
@@ -27,7 +27,7 @@ impl ConsoleReporter {
         Self { paint, progress, brief, quiet: false }
     }
 
-    /// Creates a reporter that prints only failures, runs that left something untested, and the verdict.
+    /// Creates a reporter that prints only failures, passing runs with untested faults, and the final verdict.
     #[must_use]
     pub fn quiet() -> Self {
         Self { quiet: true, ..Self::new(true) }

@@ -1,5 +1,5 @@
-//! Renders the Markdown page that lists each scenario and the result of its latest run. The page shows a scenario as
-//! "reproduced" only if that run passed.
+//! Renders a Markdown table of all scenarios and their latest results. The "last reproduced" column shows the code
+//! version for a run that passed, and the verdict for any other run.
 
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
     html
 }
 
-/// Renders the index of a merged campaign. `link` returns the URL of a seed's page, if it has one.
+/// Renders the HTML index of a fuzzing campaign's merged results. `link` maps a seed to its page's URL, if any.
 pub(crate) fn render_campaign_html(
     campaign: &CampaignResult<'_>,
     link: impl Fn(u64) -> Option<String>,

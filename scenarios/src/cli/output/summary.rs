@@ -29,7 +29,7 @@ pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String 
     page + &render_notes(campaign)
 }
 
-/// Renders a campaign's problems, known causes and coverage, which follow its failures.
+/// Renders the end of a fuzzing campaign's Markdown summary: overall errors, known failures and coverage.
 pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
     let problems =
         campaign.problems().into_iter().map(|it| format!("**{}**\n\n", escape_markdown(&it)));

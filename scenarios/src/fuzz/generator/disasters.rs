@@ -1,6 +1,6 @@
 //! Generates disaster steps: user errors, cluster deletion, restores, permanent quorum loss and a full database.
 //!
-//! Invariant: the expectations after each disaster match the user's latest request.
+//! Invariant: after each disaster, the scenario expects the cluster state that the user last asked for.
 
 use std::time::Duration;
 
@@ -30,12 +30,12 @@ use crate::scenario::{
     state::RestoreTargetStage,
 };
 
-/// Milliseconds allowed for a restore target to be archived. The kubelet's crash back-off can delay the log archiver
-/// pod by up to five minutes.
+/// Milliseconds allowed for continuous backup to archive all writes up to the recovery point. Long, because the
+/// kubelet's crash back-off can delay the archiver pod by up to five minutes.
 const ARCHIVE_TIMEOUT_MS: u64 = 900_000;
 
-/// Milliseconds to wait for deleted pods to terminate. Otherwise a terminating pod could briefly restore quorum, which
-/// would use up the user's approval of the quorum recovery.
+/// Milliseconds to wait for deleted pods to terminate before a quorum recovery. A terminating pod could briefly restore
+/// quorum. The operator would then treat the user's one-time approval as used, without recovering.
 const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
@@ -43,19 +43,19 @@ const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
 /// The probability that a member is partitioned, and so lags, during a backup or log archiving.
 const LAGGING_MEMBER_PROBABILITY: f64 = 0.7;
 
-/// The probability that the EtcdBackups are recreated without their status.
+/// The probability that a scenario recreates its EtcdBackups without their status, as a migration tool would.
 const BACKUP_STATUS_LOSS_PROBABILITY: f64 = 0.2;
 
 /// The probability that a ResourceQuota temporarily blocks the backup pod.
 const POD_QUOTA_PROBABILITY: f64 = 0.2;
 
 impl ScenarioGenerator {
-    /// Generates a step with a user error. If `claims` is true, the user deletes all PVCs of running pods. Otherwise
-    /// the user applies an invalid manifest or the original one.
-    pub(in crate::fuzz) fn user_error_step(&mut self, claims: bool) -> Step {
+    /// Generates a step in which the user makes a mistake. If `deletes_pvcs` is true, the user deletes all PVCs of
+    /// running pods. Otherwise the user force-applies an invalid manifest, or the outdated original manifest.
+    pub(in crate::fuzz) fn user_error_step(&mut self, deletes_pvcs: bool) -> Step {
         let (version, volume) = (self.state.version, self.state.volume);
         let mut instructions = Vec::new();
-        if claims {
+        if deletes_pvcs {
             self.push_action(&mut instructions, DELETE_PVCS.once());
         } else if self.random.random_bool(0.5) {
             self.push_action(&mut instructions, FORCE_APPLY_INVALID.once());
@@ -156,8 +156,8 @@ impl ScenarioGenerator {
         Step { title: "back to a moment".to_owned(), instructions }
     }
 
-    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. This tests a backup store that
-    /// holds writes which the recovered cluster lacks, and whose revision numbers etcd has since reused.
+    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. After the quorum recovery, the
+    /// backup store holds writes that the cluster has lost, and etcd reuses their revision numbers for new writes.
     pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
         if !self.can_restore() {
             return vec![self.quorum_loss_step(), self.final_step()];

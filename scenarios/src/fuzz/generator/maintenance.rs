@@ -1,7 +1,7 @@
 //! Generates maintenance steps: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
 //!
-//! Invariant: after a step pauses the cluster or holds restarts for approval, it lets the operator finish its current
-//! work before requesting anything new.
+//! Invariant: after a step pauses the cluster or makes restarts require approval, the step waits for the operator to
+//! finish work in progress. Only then does the step edit the spec.
 
 use std::time::Duration;
 
@@ -22,13 +22,13 @@ use crate::scenario::{
     slot::Value,
 };
 
-/// Milliseconds to wait after a CA rotation starts, so that the next faults hit the restart with the new certificates.
+/// Wait after starting a CA rotation, in milliseconds, so that faults hit the members' restart with new certificates.
 const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 
-/// Milliseconds to wait during a CA rotation, so that the next faults hit the restart that removes the old CA.
+/// Extra wait in a CA rotation, in milliseconds, so that the next faults hit the members' restart without the old CA.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
-/// The probability of waiting until a CA rotation removes the old CA. The wait costs as much time as two scenarios.
+/// The probability that a CA rotation step waits for the old CA's removal. Low, as the wait costs two scenarios' time.
 const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
 
 /// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.
@@ -47,7 +47,7 @@ impl ScenarioGenerator {
         Step { title: "paused".to_owned(), instructions }
     }
 
-    /// Generates a step in which an edit waits for the user's approval, and faults hit the rollout that follows.
+    /// Generates a step in which a spec edit's restarts wait for the user's approval, and then roll out under faults.
     pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
         let mut instructions = vec![REQUIRE_RESTART_APPROVAL.once()];
         instructions.extend(wait_for_in_flight_work());
@@ -63,8 +63,8 @@ impl ScenarioGenerator {
     /// Generates a step in which the PodDisruptionBudget blocks a rollout, because the kubelet of member 0 is stopped.
     /// The next step heals the fault.
     ///
-    /// Member 0 never restarts first, so the operator tries to evict another pod. It still sees member 0 as ready
-    /// because it checks container readiness. The budget checks pod readiness, and so refuses the eviction.
+    /// Pod 0 becomes unready, but the operator reads its container status, which stays ready. So the operator tries to
+    /// evict another pod (member 0 never restarts first). The budget sees the unready pod and denies the eviction.
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
         let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));

@@ -30,7 +30,7 @@ impl ScenarioGenerator {
         Step { title: "join".to_owned(), instructions }
     }
 
-    /// Generates a step that migrates to external members under faults, by scaling to zero, and then migrates back.
+    /// Generates a step that adds external members, scales the EtcdCluster to 0, and then moves back, all under faults.
     pub(in crate::fuzz) fn migrate_out_and_back_step(&mut self) -> Step {
         let size = self.desired_size();
         let mut instructions = vec![ADD_EXTERNAL_MEMBERS.with([Value::Number(size)])];

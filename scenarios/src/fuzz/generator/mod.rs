@@ -36,24 +36,24 @@ pub(super) const CONVERGE_TIMEOUT_MS: u64 = 300_000;
 /// Milliseconds for which a converged cluster must stay unchanged.
 const STABLE_PERIOD_MS: u64 = 20_000;
 
-/// The maximum volume size in GiB. A full volume must be copied within [`CONVERGE_TIMEOUT_MS`].
+/// The largest volume in generated scenarios, in GiB. Copying a full one must fit in [`CONVERGE_TIMEOUT_MS`].
 const MAX_VOLUME_GIB: u32 = 5;
 
-/// The etcd versions that generated scenarios upgrade to, in order. The first is recent enough to allow an upgrade to
-/// the next minor version.
+/// The etcd versions that generated scenarios upgrade to, in order. The 3.5 entry is a patch release that is new enough
+/// for etcd to allow the upgrade to 3.6.
 pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
     [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
 
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
 pub struct ScenarioGenerator {
-    /// How the step being generated changes the number of members.
+    /// Whether the step being generated adds or removes members. Used to pick faults whose triggers will fire.
     resizes: SizeChange,
     random: SmallRng,
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
     state: ScenarioState,
-    /// Whether the members have run the desired etcd version. The next upgrade must wait for this, because etcd cannot
-    /// skip a release, even if the cluster is stopped in between.
+    /// False while a version change may still be rolling out. The next upgrade must wait until it is true, because etcd
+    /// cannot skip a release, even if the cluster is stopped in between.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
@@ -67,7 +67,7 @@ pub struct ScenarioGenerator {
     pub(super) fills: bool,
     /// Whether the scenario may fill the database up to its quota.
     pub(super) fills_up: bool,
-    /// Whether a majority of members lose their data at the same time.
+    /// Whether this scenario includes a step that destroys the data of a majority of the members at once.
     pub(super) loses_quorum: bool,
     /// Whether the scenario may restore the cluster in place.
     pub(super) goes_back: bool,
@@ -76,7 +76,7 @@ pub struct ScenarioGenerator {
 }
 
 impl ScenarioGenerator {
-    /// Creates a generator for a cluster that does not exist yet. Faults are drawn from `swarm`.
+    /// Creates a generator whose first step will create `cluster`. `swarm` supplies the random faults.
     #[must_use]
     pub fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
         let mut state = ScenarioState::new(cluster, false, &[]);
@@ -112,7 +112,7 @@ impl ScenarioGenerator {
         Self { upgrades, ..self }
     }
 
-    /// Draws a new random subset of `kinds` for the faults of later steps.
+    /// Picks a new random subset of `kinds`. Steps generated from now on inject only faults from that subset.
     pub fn redraw_fault_kinds(&mut self, kinds: &[Fault]) {
         self.swarm = FaultGenerator::new(Seed(self.random.random()), kinds);
     }
@@ -177,8 +177,8 @@ impl ScenarioGenerator {
         self.goes_back && self.can_restore()
     }
 
-    /// Whether a step may fill the database up to its quota. Requires etcd 3.5.23 or later: the operator does not
-    /// defragment earlier releases, where that can corrupt data.
+    /// Whether a generated step may fill the database to its quota. Needs etcd 3.5.23 or later, because the operator
+    /// does not defragment older releases: defragmentation can corrupt their data.
     pub(super) fn can_fill_database(&self) -> bool {
         let release = |it: EtcdVersion| (it.major, it.minor, it.patch);
         self.fills_up
@@ -224,8 +224,8 @@ impl ScenarioGenerator {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Whether a correct operator can survive `fault`, if it destroys a node. If the node is replaced, volumes must not
-    /// be node-local. If it is lost for good, every node must be able to mount them, and no other node may be lost.
+    /// Whether a correct operator can survive `fault`; always true unless the fault destroys a node. A replaced node is
+    /// survivable unless volumes are node-local. One permanent loss is survivable if any node can mount any volume.
     fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
         match (destroys_node(fault), fault.duration()) {
             (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
@@ -235,19 +235,19 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Draws up to `count` scheduled faults, delayed by at most `within`. They may target a member only if `members` is
-    /// true. One of them may destroy data if `may_lose_data` is true; otherwise none does.
+    /// Picks up to `count` random faults, each delayed by at most `within`. Faults that hit a member are picked only if
+    /// `may_target_members` is true. At most one fault destroys data, and only if `may_lose_data` is true.
     fn draw_faults(
         &mut self,
         count: usize,
         within: Duration,
-        members: bool,
+        may_target_members: bool,
         mut may_lose_data: bool,
     ) -> Vec<Instruction> {
         let mut faults = Vec::new();
         for _ in 0..count * 8 {
             let Some(scheduled) = self.swarm.draw_scheduled_fault(within) else { break };
-            if scheduled.fault.target().is_some() && !members
+            if scheduled.fault.target().is_some() && !may_target_members
                 || !self.is_node_loss_survivable(&scheduled.fault)
             {
                 continue;
@@ -270,8 +270,8 @@ impl ScenarioGenerator {
         faults
     }
 
-    /// Returns a fault of this kind on member `ordinal` that lasts until it is healed, or `None` if the kind is
-    /// excluded. The fault is scheduled rather than immediate, because another fault may have removed the pod.
+    /// Returns an instruction that injects fault `kind` into member `ordinal` until healed; `None` if `kind` is
+    /// disabled. The fault is delayed by 1 ms: unlike an immediate fault, a delayed one tolerates a missing pod.
     fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault = self.swarm.allowed_kind(kind)?.hitting(FaultTarget::Ordinal(ordinal));
         let fault = fault.lasting(Span::from_millis(1_200_000)?);
@@ -308,7 +308,7 @@ fn expect_condition(kind: Condition) -> Option<Instruction> {
     expect_eventually(|within| Expectation::Condition { kind, holds: true, within })
 }
 
-/// Appends `heal everything`. Healing cancels pending faults, so first appends a wait until delayed faults fire.
+/// Appends a `heal everything` instruction, after a wait that lets delayed faults fire. Healing would cancel them.
 fn push_heal(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);

@@ -1,6 +1,6 @@
-//! The checkpoint of a soak run: the totals and the failure that carry over to `--resume`.
+//! The state that `scenarios soak --resume` continues from: the totals so far, and the worst failure.
 //!
-//! Invariant: the saved elapsed time includes only periods whose client history has already been checked.
+//! Invariant: time is added to the saved total only after the client operations of that period have been checked.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(super) struct SoakCheckpoint {
 }
 
 impl SoakCheckpoint {
-    /// Returns these totals plus the progress of the current process, `more`, and its wall-clock time, `wall`.
+    /// Returns a copy with this process's counts (`more`) and wall-clock time (`wall`) added to the totals.
     pub(super) fn with_progress(&self, more: &SoakProgress, wall: Duration) -> Self {
         Self {
             world: self.world + more.at,

@@ -41,8 +41,8 @@ impl CurrentEpisode {
         lines
     }
 
-    /// Returns a scenario that replays the episode on a new cluster, and its HTML page. A failure that depends on
-    /// earlier episodes only reproduces by rerunning the whole soak.
+    /// Returns a scenario that replays this round of the soak run on a new cluster, and the round's HTML report. If the
+    /// failure depends on earlier rounds, the scenario will not reproduce it; rerun the whole soak instead.
     pub(super) fn into_scenario_and_page(
         mut self,
         beginning: &Scenario,

@@ -1,8 +1,8 @@
-//! The output directory of a soak run: a JSON-lines log, the checkpoint, and the failed episode's scenario and HTML
-//! page.
+//! The output directory of a soak run. It holds a JSON-lines log, the checkpoint for `--resume`, and, after a failure,
+//! a scenario file and an HTML report of the round that failed.
 //!
 //! Invariants: log lines are written immediately. If the directory holds an earlier soak run, the default seed is that
-//! run's seed plus one, so that a restarted run does not repeat the same episodes.
+//! run's seed plus one, so that a restarted run does not repeat the same faults.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -44,7 +44,7 @@ impl SoakJournal {
         Ok(Self { folder: folder.to_owned(), lines })
     }
 
-    /// Returns the seed after that of the latest soak run in this directory.
+    /// Returns the seed of the latest soak run logged in this directory, plus one. `None` if no run is logged.
     pub(super) fn next_seed(&self) -> Option<u64> {
         let lines = read_log(&self.folder).ok()?;
         let begins = lines.iter().filter(|line| line["what"] == "begin");

@@ -30,7 +30,7 @@ use crate::cli::memory_usage::memory_kib;
 /// The maximum number of concurrent connections. Further ones wait.
 const MAX_CONNECTIONS: usize = 16;
 
-/// The time limit for a connection, which serves one request. Also the delay after a failed `accept`.
+/// How long one metrics connection may stay open. The server also pauses this long after a failed `accept`.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const OPEN_METRICS_CONTENT_TYPE: &str =

@@ -1,6 +1,6 @@
-//! `scenarios soak`: runs one cluster for a long time, with repeated episodes of faults.
+//! `scenarios soak`: runs one cluster for a long time, through repeated episodes (rounds of changes and faults).
 //!
-//! In the world `sim`, the same options and seed give the same run.
+//! With `--world sim`, the same options and seed always give the same run.
 //!
 //! Reading order: this file, `reporter` (periodic reports), `episode` (the current episode), `journal` (the output
 //! directory), `checkpoint` (the state for `--resume`), `metrics`.
@@ -106,7 +106,7 @@ fn start_metrics_server(options: &cli::Soak) -> Result<SoakMetrics, CommandError
     Ok(metrics)
 }
 
-/// Removes `--resume` and the seed, duration, output and metrics options from the command-line arguments.
+/// Returns the arguments without `--resume`, `--seed`, `--days`, `--hours`, `--out`, `--metrics` and their values.
 fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
     let mut args = Vec::new();
     while let Some(arg) = typed.next() {
@@ -123,7 +123,7 @@ fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
     args
 }
 
-/// Describes the soak run for reports. The reproduce command is the typed command plus the seed actually used.
+/// Builds the run parameters that reports show, including a command line that repeats this soak with its seed.
 fn describe_run(
     options: &cli::Soak,
     seed: u64,

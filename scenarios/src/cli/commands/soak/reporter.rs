@@ -1,7 +1,7 @@
-//! Writes the periodic reports of a soak run, and enforces its memory and write-stall limits.
+//! Writes the periodic reports of a soak run. Ends the run if it uses too much memory or writes stall for too long.
 //!
 //! Invariants: every report includes this process's memory use, so that leaks are visible. A run that ends early
-//! reports the reason, the episode and a reproduce command. Failures are saved immediately.
+//! reports why, in which round, and how to reproduce it. Failures are saved immediately.
 
 use std::time::Duration;
 

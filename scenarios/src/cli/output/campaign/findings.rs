@@ -126,8 +126,8 @@ impl CampaignResult<'_> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
-    /// Returns the campaign-wide errors: an incomplete merge, no finished run, or missing planner coverage. Failed runs
-    /// and unreached fault coverage targets are reported separately.
+    /// Returns errors of the fuzzing campaign as a whole: shards are missing from a merge, no run finished, or planner
+    /// rules went untested despite `--require-coverage`. Excludes failed runs and missed fault coverage.
     pub(in crate::cli::output) fn problems(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();

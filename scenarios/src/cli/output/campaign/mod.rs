@@ -1,7 +1,7 @@
 //! Text, JSON and JUnit reports for `scenarios fuzz`.
 //!
-//! Invariants: every failure has a command that reproduces it; required situations that were not reached are listed;
-//! the last line is the verdict.
+//! Invariants: every failure comes with a command that reproduces it. Required coverage targets that no run reached are
+//! listed. The last line is the verdict.
 
 pub(super) mod findings;
 

@@ -372,7 +372,7 @@ fn text_width(text: &str) -> f64 {
     text.chars().count() as f64 * 5.9
 }
 
-/// Assigns each span to the first row with room for it. Returns the row indexes and the row count.
+/// Stacks `(from, to)` ranges into rows without overlap. Returns each range's row index, and the number of rows.
 fn assign_rows(spans: impl Iterator<Item = (f64, f64)>) -> (Vec<usize>, usize) {
     let mut ends: Vec<f64> = Vec::new();
     let rows = spans

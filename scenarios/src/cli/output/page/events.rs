@@ -1,5 +1,5 @@
-//! Renders the HTML list of a run's events, by step. Long lists are collapsed except for the run's last events; none is
-//! omitted.
+//! Renders a run's events as HTML, grouped by step. Every event is included, but long lists start collapsed, except for
+//! the last events of the run.
 
 use std::collections::BTreeMap;
 

@@ -66,7 +66,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     html + "</body>\n</html>\n"
 }
 
-/// Returns the report truncated shortly after the first invariant violation, if the run continued beyond that.
+/// Returns a copy of `report` that ends just after its first violation. `None` if the run did not go on past that.
 fn truncate_at_violation(report: &Report) -> Option<Report> {
     let took = report.violations.first()?.at + POST_VIOLATION_PERIOD;
     if report.took <= took {
@@ -81,8 +81,8 @@ fn truncate_at_violation(report: &Report) -> Option<Report> {
     Some(early)
 }
 
-/// Renders a zoomed-in chart, then a chart of the whole run. `early` is the report up to the first violation, if any.
-/// The zoomed-in chart shows the last minutes of `early`, or else of `report`.
+/// Renders two timeline charts: a close-up of the last minutes, then the whole run. If `early` is given (the report cut
+/// off at the first violation), the close-up shows the end of `early` instead.
 fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> String {
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match early {

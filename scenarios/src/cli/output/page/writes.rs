@@ -11,10 +11,10 @@ pub(super) fn cluster_writes(snapshot: &ClusterSnapshot) -> impl Iterator<Item =
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
 
-/// Returns the planner rule that caused a write call, or `None` if the operator logged no plan.
+/// Names the planner rule behind the operator's write `call`. Returns `None` if the operator logged no plan.
 ///
-/// If the call executes a planner action, this is the rule that chose the action. For other writes, such as status
-/// updates, it returns all rules that were active since the previous observation.
+/// If the call carries out a planner action, names the rule that chose the action. For other writes, such as status
+/// updates, names all rules that were active since the previous observation.
 pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.causing_call(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
