@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use crate::net::Resolve;
 
-/// A resolver that checks the pod's own FQDN first, then cluster DNS.
+/// A pod's name resolver. It resolves the pod's own FQDN itself, like `/etc/hosts`, and other names via cluster DNS.
 pub(super) struct HostsFile {
     /// The pod's FQDN and IP address.
     pub(super) own: Option<(String, IpAddr)>,

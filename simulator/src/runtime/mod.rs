@@ -273,7 +273,7 @@ impl SimRuntime {
         self.wake.notify_one();
     }
 
-    /// Spawns a task that reports the container's exit when its process ends on its own.
+    /// Spawns a task that waits for the container's process to exit, closes its sockets, and reports the exit code.
     fn watch_for_exit(&self, container: ContainerId, host: HostId) {
         let exited = match self.inner.lock().containers.get(&container) {
             Some(running) => running.process.exited(),

@@ -317,7 +317,7 @@ impl World {
     }
 }
 
-/// Spawns a task and returns a receiver that closes when the task ends or panics.
+/// Spawns `task`. Returns a handle to abort it, and a channel that closes when the task ends or panics.
 fn spawn_with_exit_signal(
     task: impl Future<Output = ()> + Send + 'static,
 ) -> (AbortHandle, watch::Receiver<()>) {

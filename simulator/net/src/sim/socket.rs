@@ -96,7 +96,7 @@ pub(super) async fn dial(
     Ok(Stream::new(SimStream(KernelSocket::new(shared, kernel, boot, stream))))
 }
 
-/// Listens on `port` on all addresses of the host.
+/// Opens a simulated TCP listener on `0.0.0.0:port` in `kernel`. The socket belongs to `boot` (one run of a host).
 pub(super) async fn bind(
     shared: Arc<Shared>,
     kernel: KernelId,
