@@ -48,7 +48,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Queues a Service or EndpointSlice change, which affects routing from time `at`.
+    /// Queues a change of a Service or EndpointSlice. The change takes effect on routing at the later time `at`.
     pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
         self.table.apply_due_updates(now);
         self.table.queue(change, at, parse_service, parse_endpoint_slice);

@@ -1,14 +1,14 @@
 //! The interface between the simulated kubelet and the container runtime, which runs either simulated etcd members or
 //! real etcd processes.
 //!
-//! Invariants: no call blocks. Later events are polled with [`ContainerRuntime::observe`] and signalled through the
-//! waker that the runtime was built with. Probe thresholds, restart policies and back-off belong to the kubelet.
+//! Invariants: no call blocks. The runtime wakes the caller when a container exits or a probe finishes, and
+//! [`ContainerRuntime::observe`] returns those events. The kubelet handles probe thresholds, restarts and back-off.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
 use jiff::Timestamp;
 
-/// The network identity and placement of a pod.
+/// Describes the pod sandbox that the runtime must create: the pod's identity, host names and node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sandbox {
     pub namespace: String,
@@ -97,7 +97,7 @@ pub enum Observation {
         container: ContainerId,
         /// The token given to [`ContainerRuntime::probe`].
         token: u64,
-        /// The HTTP status code, or the error if there was no response (connection refused, timeout).
+        /// The probe's HTTP status code, or an error message if no response came (connection refused, timeout).
         result: Result<u16, String>,
     },
 }

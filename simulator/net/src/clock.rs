@@ -1,4 +1,4 @@
-//! The wall clock of a simulated world, which advances exactly as tokio's clock (virtual or real) does.
+//! A wall clock for simulations and tests. It advances with tokio's clock, whether that clock is virtual or real.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Creates a clock whose current time is `epoch`. Call it inside the tokio runtime that it should follow.
+    /// Creates a clock that reads `epoch` now and then advances with tokio's clock. Call it inside that tokio runtime.
     #[must_use]
     pub fn starting_at(epoch: Timestamp) -> Self {
         Self { epoch, start: Instant::now() }

@@ -313,7 +313,7 @@ async fn active_faults_are_reported(net: AnyNet) {
     assert!(net.is_whole(), "a removed host must not count as a fault");
 }
 
-/// Runs only on the simulated network, because the loopback network cannot add latency or report reachability.
+/// Tests that the network's reachability queries reflect injected faults. The loopback network does not support this.
 #[test]
 fn reachability_reflects_faults() {
     simulate(1, async |simulation| {

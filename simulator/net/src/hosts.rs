@@ -1,8 +1,8 @@
-//! The host table of the simulated and the loopback network: IDs, addresses, pause state and tasks. A *boot* is one run
-//! of a host, from its start until it is killed.
+//! Tracks the hosts of a simulated or loopback network: their IDs, addresses, pause state and tasks. A *boot* is one
+//! run of a host, from its start until it is killed.
 //!
-//! Invariants: host IDs are never reused. A released address is reused only after all other free ones. Tasks of an
-//! earlier boot are never polled again.
+//! Invariants: host IDs are never reused. Free addresses are handed out in the order in which they became free. Once a
+//! host is killed, the tasks that it was running are never polled again.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -26,13 +26,13 @@ pub(super) struct Boot {
     pub(super) number: u32,
 }
 
-/// Whether the tasks and sockets of a [`Boot`] may run.
+/// The state of a host as seen by one of its tasks or sockets: running, paused, or killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RunState {
     Open,
     /// The host is paused. The task is woken when the host resumes.
     Paused,
-    /// The host was killed since this boot started.
+    /// The host has been killed. Tasks and sockets from before the kill never run again.
     Dead,
 }
 
@@ -119,7 +119,7 @@ impl Hosts {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Aborts the tasks spawned directly on the host, and starts a new [`Boot`].
+    /// Ends a killed host's run by aborting the tasks spawned directly on it. Later tasks belong to a new [`Boot`].
     pub(super) fn end_boot(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();
@@ -199,7 +199,7 @@ impl HostTable {
     }
 }
 
-/// A task spawned directly on a host. It runs only while that host is alive and not paused.
+/// A task that belongs to one run of a host. It is suspended while the host is paused, and ends if the host is killed.
 pub(super) struct HostTask {
     hosts: Hosts,
     boot: Boot,

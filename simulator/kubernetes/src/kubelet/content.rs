@@ -1,4 +1,4 @@
-//! Decodes the data of ConfigMaps and Secrets. Undecodable entries are skipped; the API server rejects them anyway.
+//! Decodes the data of ConfigMaps and Secrets. Invalid entries are skipped, since the API server never stores any.
 
 use std::collections::BTreeMap;
 

@@ -207,7 +207,7 @@ impl Kubelets {
         busy
     }
 
-    /// Returns the recent runs of a container in the current or most recent pod of this name.
+    /// Returns the IDs of the container's last two runs. If several pods had this name, prefers the undeleted one.
     #[must_use]
     pub fn container_runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
         let named =
@@ -229,7 +229,7 @@ impl Kubelets {
         workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
-    /// Sets the power state of a node: on, off, or on with a kubelet that is down or does not refresh mounted files.
+    /// Powers a node on or off, or makes its kubelet go down or stop updating mounted files. See [`Power`].
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,
@@ -326,7 +326,7 @@ impl Kubelets {
         });
     }
 
-    /// Runs `work` on a pod's worker, creating the worker if needed, then schedules its next sync.
+    /// Calls `work` with the state of one pod on its kubelet (the pod worker, created if needed), then reschedules it.
     fn with_pod_worker(
         &mut self,
         api: &mut ApiServer,
@@ -384,7 +384,7 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
 }
 
-/// Whether `worker` already has the pod version in `change`, as it does after the kubelet's own status update.
+/// Whether `change` can be ignored because `worker` already has that pod version, as after its own status update.
 fn is_own_write(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]

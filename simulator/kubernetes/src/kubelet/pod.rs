@@ -129,7 +129,7 @@ impl PodWorker {
         containers.chain(self.stage_at).chain(self.sync_at).chain(self.relist_at).min()
     }
 
-    /// Discards in-flight probe attempts whose results were lost.
+    /// Forgets all probe attempts in flight. Called when the kubelet restarts, because their results may never arrive.
     pub(super) fn abandon_probes(&mut self) {
         for container in &mut self.containers {
             for probe in &mut container.probes {
@@ -205,7 +205,7 @@ impl PodWorker {
         }
     }
 
-    /// Schedules the start of each container that may run now, one after another.
+    /// Schedules the start of the next init container or, after the last one, of each regular container in turn.
     pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
         let (mut at, runnable) = (context.now(), self.runnable_containers());
         for container in &mut self.containers[runnable] {

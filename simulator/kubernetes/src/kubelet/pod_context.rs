@@ -10,14 +10,14 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// The dependencies that a pod worker borrows from its kubelet for one step.
+/// What the kubelet's code for one pod needs from outside: the API client, the container runtime and node settings.
 pub(super) struct PodContext<'a, 'b> {
     pub(super) cluster: &'a mut ControllerClient<'b>,
     pub(super) runtime: &'a mut dyn ContainerRuntime,
     pub(super) timings: &'a Timings,
     pub(super) draw: &'a mut DelaySampler,
     pub(super) node: &'a NodeInfo,
-    /// Whether refreshing of mounted ConfigMaps and Secrets is suspended.
+    /// Whether the kubelet has stopped updating mounted ConfigMap and Secret files (an injected fault).
     pub(super) old_files: bool,
     /// The ID of the next probe attempt.
     pub(super) token: &'a mut u64,
@@ -27,7 +27,7 @@ pub(super) struct PodContext<'a, 'b> {
 pub(super) struct NodeInfo {
     pub(super) name: String,
     pub(super) ip: String,
-    /// The offset within the relist period at which this kubelet polls its containers' states (the PLEG relist).
+    /// A random time offset for this kubelet's periodic heartbeats and container polls (the PLEG relist).
     pub(super) phase: SignedDuration,
     /// How far the node's clock is ahead of the API server's.
     pub(super) clock_offset: SignedDuration,
@@ -42,7 +42,7 @@ impl PodContext<'_, '_> {
         self.cluster.now() + self.draw.delay(delay)
     }
 
-    /// Returns the time at which the kubelet next relists its containers.
+    /// Returns when the kubelet next polls the runtime for container states (the periodic PLEG relist).
     pub(super) fn next_relist_time(&self) -> Timestamp {
         let period = self.timings.relist.as_nanos().max(1);
         let now = self.now().as_nanosecond() - self.node.phase.as_nanos();

@@ -1,7 +1,7 @@
-//! Probe scheduling and thresholds, modelled on the kubelet's prober.
+//! Schedules container probes and applies their success and failure thresholds, like the real kubelet's prober.
 //!
-//! Invariants: at most one attempt is in flight. A probe's verdict changes only after the threshold number of
-//! consecutive equal results.
+//! Invariants: each probe has at most one attempt in flight. A probe switches between passing and failing only after
+//! `successThreshold` successes or `failureThreshold` failures in a row.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -39,7 +39,7 @@ impl ProbeKind {
         }
     }
 
-    /// Returns whether a new container counts as passing before its first probe, or `None` if that is unknown.
+    /// Returns the probe's result until its first attempt: failing (readiness), passing (liveness) or `None` (startup).
     fn initial_verdict(self) -> Option<bool> {
         match self {
             Self::Startup => None,
@@ -64,7 +64,7 @@ pub struct ProbeSettings {
 /// The reason the simulator cannot run a probe or pod as specified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedSpec {
-    /// A pod feature other than a probe is not modelled.
+    /// The pod uses the named feature, which the simulator does not support.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
     /// The probe is not `httpGet`, `tcpSocket` or an exec of `etcdctl endpoint health`.
@@ -136,9 +136,9 @@ fn port_and_path<'a>(
     Ok((port.into(), "/health?etcdctl"))
 }
 
-/// Returns the local port that an `etcdctl endpoint health` command queries, or `None` for any other command. Like
-/// etcd's `/health`, the command does a linearizable read and lists alarms, so it is simulated as a request to
-/// `/health?etcdctl`. That query string makes a simulated learner reject the request.
+/// Returns the local port that an exec probe's `etcdctl endpoint health` queries, or `None` for any other command. The
+/// simulator replaces that command with a request to `/health?etcdctl`, since both do a linearizable read and list
+/// alarms. The query string tells a simulated learner to fail the request, as it would fail the command.
 fn etcdctl_health_port(command: &Value) -> Option<u16> {
     let arguments = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, command): (Vec<_>, Vec<_>) = arguments.partition(|it| it.starts_with('-'));
@@ -182,7 +182,7 @@ pub struct ProbeTarget {
     pub terminating: bool,
 }
 
-/// The state of one probe of one container, kept across restarts.
+/// The schedule and recent results of a startup, readiness or liveness probe. Kept when its container restarts.
 #[derive(Clone, Debug)]
 pub struct Probe {
     pub purpose: ProbeKind,
@@ -197,7 +197,7 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Creates a probe whose first period starts at `now`.
+    /// Creates a probe whose first attempt is due at `now`.
     #[must_use]
     pub fn new(purpose: ProbeKind, settings: ProbeSettings, now: Timestamp) -> Self {
         Self {
@@ -232,8 +232,8 @@ impl Probe {
         }
     }
 
-    /// Starts a probe attempt with ID `token` if one is due and the container's state allows this kind of probe.
-    /// Returns whether it started one.
+    /// Starts a probe attempt, identified by `token`, and returns true. Returns false if no attempt is due or the probe
+    /// does not apply now, such as a readiness probe before the startup probe has passed.
     pub fn start_attempt(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
@@ -257,8 +257,8 @@ impl Probe {
         true
     }
 
-    /// Records the result of the attempt with ID `token`. If that changes whether the probe counts as passing, returns
-    /// the new state.
+    /// Records the result of the attempt with ID `token`. Returns `Some(true)` if the probe has just started passing,
+    /// `Some(false)` if it has just started failing, and otherwise `None`.
     pub fn finish_attempt(&mut self, token: u64, success: bool) -> Option<bool> {
         if self.in_flight != Some(token) {
             return None;

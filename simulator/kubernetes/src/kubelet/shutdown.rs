@@ -83,7 +83,7 @@ impl PodWorker {
     }
 }
 
-/// Records a `Killing` event, sends SIGTERM to a container, and schedules a kill at `until`.
+/// Begins to stop a container: records a `Killing` event, sends SIGTERM, and schedules SIGKILL for the time `until`.
 pub(super) fn terminate_container(
     context: &mut PodContext,
     pod: &Value,

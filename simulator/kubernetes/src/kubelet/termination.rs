@@ -14,8 +14,8 @@ const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
 const MAX_LOG_LINES: usize = 80;
 
-/// Returns a container's termination message, which may be empty. `containers` is the pod's container count, and
-/// `written` is the content of `/dev/termination-log`.
+/// Returns a container's termination message, which may be empty. `written` is the content of `/dev/termination-log`.
+/// `containers` is the number of containers in the pod, which share one size limit for their messages.
 pub(super) fn termination_message(
     container: &Value,
     containers: usize,

@@ -1,7 +1,7 @@
 //! Conformance tests against responses recorded from a real Kubernetes 1.34 API server.
 //!
-//! The files in `recorded/` hold one request and response per line. Each step is replayed on the preceding recorded
-//! object, so one mismatch does not affect later steps.
+//! The files in `recorded/` hold one request and its response per line. Each request is replayed on the object that the
+//! real server returned before it, so one mismatch does not make later requests fail too.
 
 use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
@@ -26,8 +26,8 @@ fn schema_of(scenario: &Value) -> TypeSchema {
     }
 }
 
-/// Builds the field manager for a recorded step, with the time of the step's recorded `managedFields` entry. If the
-/// step changed nothing, uses a time far in the future, so that an unexpected timestamp update shows up.
+/// Builds the field manager for replaying a recorded request (`step`), with the time that the real server recorded. If
+/// the request changed nothing, uses a far-future time instead, so that the test notices if that time is written.
 fn step_manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
@@ -51,7 +51,7 @@ fn step_manager(step: &Value, api_version: &str, before: Option<&Value>) -> Mana
     }
 }
 
-/// Returns the object without server-set metadata, `managedFields` and empty metadata maps, which built-in types omit.
+/// Strips the metadata that the server sets, including `managedFields`, and empty maps, which built-in kinds omit.
 fn without_server_metadata(object: &Value) -> Value {
     let mut object = object.clone();
     let metadata = object["metadata"].as_object_mut().unwrap();
@@ -147,8 +147,8 @@ fn replay(scenario: &Value) {
     }
 }
 
-/// Mimics the API server after an apply: takes the defaults from the recorded response, and restores the old timestamps
-/// if nothing else changed.
+/// Returns the `expected` (recorded) object with the `managedFields` of our own result, `found`. Like the real API
+/// server, keeps the timestamps from `before` if the apply changed nothing else.
 fn mimic_server_after_apply(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
@@ -182,8 +182,8 @@ fn assert_tracked_update(
     assert_managers(&found, after, what);
 }
 
-/// Removes the fields that admission and IP allocation add on a create. They are added after ownership is computed, so
-/// no manager owns them.
+/// Removes the fields that a real API server adds to a new object through admission plugins and IP allocation. The
+/// server adds them after computing `managedFields`, so no manager owns them.
 fn drop_admission_fields(object: &mut Value) {
     let (parent, added): (&str, &[&str]) = match object["kind"].as_str().unwrap() {
         "PersistentVolumeClaim" => ("metadata", &["finalizers"]),
@@ -218,7 +218,7 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
     }
 }
 
-/// Returns `object` restricted to the fields that `like` also has.
+/// Returns a copy of `object` without the fields, at any depth, that are missing from `like`.
 fn keep_shared_fields(object: &Value, like: &Value) -> Value {
     match (object, like) {
         (Value::Object(object), Value::Object(like)) => {

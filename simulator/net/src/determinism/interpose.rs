@@ -21,7 +21,7 @@ thread_local! {
     static GETRANDOM_CALLS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Makes this thread derive its entropy from `seed`, and sets its clocks to `now`.
+/// Turns on simulation for this thread: `getrandom` returns bytes derived from `seed`, and the clocks read `now`.
 pub(super) fn enable_on_thread(seed: u64, now: Duration) {
     RNG_STATE.set(Some(seed));
     SIMULATED_NOW.set(Some(now));
@@ -47,7 +47,7 @@ pub(super) fn read_kernel_clock() -> Duration {
     Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
-/// Advances `state` and returns the next output of SplitMix64, which seeds all other generators.
+/// Advances `state` and returns the next number of the SplitMix64 generator. All simulated randomness derives from it.
 pub(super) fn splitmix(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut mixed = *state;
@@ -88,12 +88,12 @@ pub(super) unsafe extern "C" fn getrandom(
     length.cast_signed()
 }
 
-/// The signature of libc's `syscall`, with all arguments passed in registers.
+/// The function pointer type of libc's `syscall`: a system call number and six arguments.
 type Syscall =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
-/// Makes a raw system call and returns its result or a negated errno. libc's `syscall` cannot be used, because in a
-/// statically linked program our override is the only definition.
+/// Makes a system call in assembly and returns its result or a negated errno. Calling libc's `syscall` is not possible,
+/// because this module overrides that function, and a statically linked program contains only the override.
 #[cfg(target_arch = "x86_64")]
 unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     let result;

@@ -69,7 +69,7 @@ pub enum NotDeterministic {
 pub struct SimulationOptions {
     pub seed: Seed,
     pub net: SimNetOptions,
-    /// The maximum number of trace lines kept in memory. The trace hash also covers dropped lines.
+    /// How many lines of the trace (the simulation's event log) are kept in memory. Its hash still covers all lines.
     pub keep_lines: usize,
 }
 
@@ -92,8 +92,8 @@ pub struct Simulation {
     pub trace: Trace,
 }
 
-/// Seeds process-wide state (ahash's keys). [`simulate`] also calls this, but that is too late if the program has
-/// already used ahash, so call it first in `main`.
+/// Makes the process-wide hash keys of the `ahash` crate deterministic. Call it first in `main`. [`simulate`] calls it
+/// too, but by then the program may already have used `ahash` with random keys.
 ///
 /// # Errors
 /// [`NotDeterministic::Ahash`] if ahash was already used.

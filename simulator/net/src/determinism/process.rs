@@ -49,8 +49,8 @@ pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
     if *in_time { Ok(()) } else { Err(NotDeterministic::Ahash) }
 }
 
-/// Runs `init`, a once-per-process initializer, on a separate thread with fixed entropy. If it ran inside the first
-/// simulation, it would consume entropy there, and that run would differ from later runs of the same seed.
+/// Runs `init`, which initializes something once per process, on its own thread with a fixed random seed. Otherwise
+/// only the first simulation would spend random numbers on `init`, and would differ from later runs of the same seed.
 pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     let alone = || {
         interpose::enable_on_thread(0, Duration::ZERO);
@@ -94,7 +94,7 @@ impl RuntimeStart {
         Self(tokio::time::Instant::now())
     }
 
-    /// Sets this thread's simulated system clocks from tokio's clock. Call it inside the runtime.
+    /// Sets this thread's simulated system time to `epoch` plus the time elapsed in tokio. Call it inside the runtime.
     pub(super) fn sync_with_tokio(self, epoch: Duration) {
         interpose::set_now(epoch + self.0.elapsed());
     }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// The field paths that differ between two versions of an object. The three sets are disjoint.
+/// The fields that were added, modified or removed between two versions of an object. No path is in more than one set.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
     pub(super) added: FieldSet,
@@ -68,7 +68,8 @@ impl Comparer {
         }
     }
 
-    /// Compares `old` and `new` as maps, lists or leaf values, depending on `how`. Returns true for a leaf comparison.
+    /// Records the differences between `old` and `new`, treating them as the kind `how`. Returns true if they were
+    /// compared as whole values, and false if their fields or items were compared.
     fn visit_by_kind(
         &mut self,
         how: TraversalKind,
@@ -129,8 +130,8 @@ impl Comparer {
         }
     }
 
-    /// Compares the `old` and `new` list items that have the key `element`. Items with a duplicate key are compared
-    /// together as a single value.
+    /// Compares the items of a keyed list or set that `element` identifies, before (`old`) and after (`new`) a change.
+    /// Each slice normally holds at most one item. Several items with the same key are compared as one value.
     fn visit_items_with_key(
         &mut self,
         element: &PathElement,

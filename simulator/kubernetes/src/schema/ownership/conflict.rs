@@ -1,5 +1,5 @@
-//! Server-side apply errors, with the real API server's messages. That server answers conflicts with a 409 (one cause
-//! per conflict) and a type mismatch with a 500.
+//! Server-side apply errors, worded as by the real API server. That server returns HTTP 409 for conflicts, listing each
+//! conflict as a cause in the `Status`, and HTTP 500 for a type mismatch.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -65,8 +65,8 @@ fn conflict_message(conflicts: &[Conflict]) -> String {
     format!("Apply failed with {} conflicts: {}", conflicts.len(), lines.join("\n"))
 }
 
-/// The schema violations in an applied configuration. The caller must prepend the object's name and kind, as a real API
-/// server does.
+/// The error for an applied configuration that does not match its schema, with one message per violation. To match a
+/// real API server's message, the caller must prepend the object's name and kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TypeMismatch(pub(super) Vec<String>);
 

@@ -1,16 +1,16 @@
-//! [`FieldSet`], a set of field paths, and its set operations.
+//! [`FieldSet`], a set of field paths stored as a tree, and its set operations.
 //!
-//! Invariants: there are no empty branches, so equal sets compare equal. The root is never a member.
+//! Invariants: the tree has no empty branches, so sets with the same paths are `==`. No set contains the empty path.
 
 use std::collections::BTreeMap;
 
 use super::path::{Path, PathElement};
 use crate::schema::types::TypeNode;
 
-/// A set of field paths, stored as a trie. A path's membership is independent of its descendants'.
+/// A set of field paths, stored as a trie. The set can contain `.a` without `.a.b`, and `.a.b` without `.a`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FieldSet {
-    /// Whether the path to this node is in the set.
+    /// Whether the path that ends at this trie node is in the set, rather than only a prefix of other paths.
     pub(super) member: bool,
     pub(super) children: BTreeMap<PathElement, FieldSet>,
 }
@@ -45,8 +45,8 @@ impl FieldSet {
         place.is_some_and(|place| place.member)
     }
 
-    /// Returns all paths in the order of the API server's conflict messages: at each level, direct members come before
-    /// nested ones.
+    /// Returns all paths, in the order that the API server uses in conflict messages: within each object, the paths of
+    /// its own fields come before the paths that lead deeper.
     pub(super) fn paths(&self) -> Vec<Path> {
         let mut paths = Vec::new();
         self.collect_paths(&Path::default(), &mut paths);
@@ -76,7 +76,7 @@ impl FieldSet {
         })
     }
 
-    /// Returns the paths in this set but not in `other`. Descendants of a removed path are kept.
+    /// Returns the paths in this set that are not in `other`. If `other` has `.a`, this still keeps `.a.b`.
     pub(super) fn difference(&self, other: &Self) -> Self {
         self.combine(other, self.member && !other.member, |mine, theirs| {
             Some(theirs.map_or_else(|| mine.clone(), |theirs| mine.difference(theirs)))
@@ -105,8 +105,8 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Returns this set plus each struct field that contains one of its paths. Removing the returned set from an object
-    /// then drops those struct fields too, instead of leaving them empty.
+    /// Returns this set plus the parents of its paths, where those parents are declared properties. For example, `.a.b`
+    /// adds `.a`. Removing the result from an object then drops the parents too, instead of leaving them empty.
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

@@ -1,5 +1,5 @@
-//! Maps the items of keyed lists and sets to the path elements that identify them. Duplicates are left to the caller,
-//! because each operation treats them differently.
+//! Computes the path element, such as `[port=80]`, that identifies each item of a keyed list or set. Items with the
+//! same identity are not an error here, because applying, comparing and merging each handle them differently.
 
 use serde_json::Value;
 
@@ -13,8 +13,8 @@ pub(super) enum TraversalKind {
     List,
 }
 
-/// Returns whether to traverse `value` as a leaf, map or list. The schema `node` decides, unless it is [`Shape::Open`];
-/// then the JSON type of `value` does.
+/// Returns whether server-side apply treats `value` as a single value, a map or a list. This follows the schema `node`.
+/// For a value without a schema ([`Shape::Open`]), it follows the JSON type.
 pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
         Shape::Leaf | Shape::Scalar(_) => TraversalKind::Leaf,

@@ -17,8 +17,8 @@ pub(super) enum Operation {
     Update,
 }
 
-/// The key that identifies a field manager. `api_version` is empty if the operation is `Apply`, because a manager that
-/// uses server-side apply keeps one entry across API versions.
+/// The key of one `managedFields` entry. A manager has one `Update` entry per API version, but a single `Apply` entry
+/// for all versions, so `api_version` is empty for `Apply`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ManagerId {
     pub(super) manager: String,
@@ -52,7 +52,7 @@ impl ManagerId {
 pub(super) struct ManagedFieldsEntry {
     pub(super) set: FieldSet,
     pub(super) api_version: String,
-    /// The time of the manager's last change. `None` if it only shares fields and never changed a value.
+    /// When the manager last changed a value. `None` if it has only applied values that were already set.
     pub(super) time: Option<Timestamp>,
 }
 
@@ -75,7 +75,7 @@ pub(super) fn write(object: &mut Value, managers: &ManagedFields) {
     write_entries(object, managers.iter().collect());
 }
 
-/// Sets an object's `managedFields` from a list that may hold several entries per manager.
+/// Sets an object's `managedFields` to `entries`. Unlike `write`, allows several entries with the same `ManagerId`.
 pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) {
     let Some(object) = object.as_object_mut() else {
         return;

@@ -1,7 +1,7 @@
 //! Merges an applied configuration into the live object.
 //!
-//! Fields that the configuration omits are kept; pruning by ownership happens afterwards. Keyed list items follow the
-//! configuration's order where it lists them, and the live order otherwise.
+//! Fields that the configuration omits are kept here; `prune` deletes them later if they have no owner. List items that
+//! the configuration names are put in its order. Other items keep their order from the live object.
 
 use serde_json::{Map, Value};
 
@@ -77,8 +77,8 @@ fn contains_element(items: &[(PathElement, &Value)], element: &PathElement) -> b
     items.iter().any(|(other, _)| other == element)
 }
 
-/// Returns the order in which to merge the live list `old` with the applied list `new`. Items in both lists follow the
-/// order of `new`. An item that is only in `old` stays ahead of the next item that is in both.
+/// Returns the order of the items after merging the applied list `new` into the live list `old`. Items in `new` keep
+/// their order. An item that is only in `old` is placed before the next item of `old` that is also in `new`.
 fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<ItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();

@@ -1,8 +1,8 @@
 //! Field ownership: [`apply`] implements server-side apply, and [`track_update`] maintains `managedFields` for other
 //! writes.
 //!
-//! Invariants: an apply changes a value that another manager owns only if forced. A field is removed with its last
-//! owner. An apply that changes nothing returns the live object.
+//! Invariants: only a forced apply can change a value that another manager owns. A field is deleted when its last owner
+//! stops applying it. An apply that changes nothing returns the live object.
 //!
 //! Not handled here: conversion between API versions (all versions of a kind are assumed to have the same fields),
 //! defaulting, and the `last-applied-configuration` of `kubectl apply`.
@@ -39,14 +39,14 @@ use self::{
 };
 use super::types::TypeSchema;
 
-/// The field manager of a write, with the endpoint and time of the request.
+/// Describes a write for `managedFields`: the field manager's name, the subresource and API version, and the time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manager {
     /// The request's `fieldManager` parameter, or else the client name from its `User-Agent`.
     pub name: String,
     /// The subresource written to, `""` for the object itself.
     pub subresource: String,
-    /// Group and version of the endpoint, as in `apiVersion`.
+    /// The `apiVersion` that the request was sent to, such as `apps/v1`.
     pub api_version: String,
     pub time: Timestamp,
 }
@@ -128,8 +128,8 @@ pub fn track_update(
     result
 }
 
-/// If `new` differs from `live` only in its `managedFields` timestamps, copies those timestamps from `live`, so that
-/// the caller can skip the write as a no-op.
+/// Detects a write that changes only `managedFields` timestamps, and reverts them in `new`. `new` then equals `live`,
+/// so the caller can skip the write.
 pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
     if !compare::equal_except_metadata(live, new) {
         // Fast path: most writes change the content, so the managers need not be decoded.
@@ -156,7 +156,7 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     })
 }
 
-/// Returns the managers that an update starts from: those in `new` if the client sent any, otherwise those in `old`.
+/// Returns the `managedFields` that an update is applied to: those that the client sent in `new`, or else the old ones.
 fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
     let live = || old.map(managers::read).unwrap_or_default();
     if !manager.subresource.is_empty() {
@@ -169,7 +169,7 @@ fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> M
     if sent.is_empty() { live() } else { sent }
 }
 
-/// Assigns all existing fields of an untracked object to the manager `before-first-apply`.
+/// Builds `managedFields` for a `live` object that has none: the manager `before-first-apply` owns all its fields.
 fn owners_before_first_apply(
     empty: &Value,
     live: &Value,
@@ -192,8 +192,8 @@ fn empty_object(schema: &TypeSchema, like: &Value) -> Value {
     empty
 }
 
-/// Returns the fields that a write can neither change nor own: `spec` when writing the `status` subresource, and
-/// `status` when writing a main resource that has that subresource.
+/// Returns the fields that this write can neither change nor own. A write to the `status` subresource ignores `spec`. A
+/// write to the object itself ignores `status`, if the kind has a `status` subresource.
 fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     match manager.subresource.as_str() {
         "status" => FieldSet::from_paths([&["spec"][..]]),
@@ -202,7 +202,7 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     }
 }
 
-/// Removes identity fields and server-set metadata from a manager's entry; no manager owns them.
+/// Removes the fields that no manager can own, such as `kind` and `metadata.uid`, from the entry of the manager `id`.
 fn strip_metadata(managers: &mut ManagedFields, id: &ManagerId) {
     let Some(entry) = managers.get_mut(id) else {
         return;

@@ -1,6 +1,6 @@
-//! Computes the fields that an applied configuration sets.
+//! Computes the fields that a manager owns by applying a configuration.
 //!
-//! A struct field is owned only through its contents. Map entries and list items are also owned themselves.
+//! Map keys and list items are owned themselves. For a declared object property, only the fields inside are owned.
 
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! Field paths as they appear in `managedFields` and conflict messages (`.spec.ports[port=80]`).
 //!
-//! Invariants: equal values yield equal elements, so `1` and `1.0` are the same key.
+//! Invariants: list keys are compared by value, so `[port=1]` and `[port=1.0]` select the same item.
 
 use std::{cmp::Ordering, fmt};
 
@@ -17,7 +17,7 @@ pub(super) enum PathElement {
     Index(i64),
 }
 
-/// A totally ordered JSON value that identifies a list item.
+/// A JSON value that identifies a list item. Wrapped to implement `Ord`, so that it can be a key in a sorted map.
 #[derive(Clone, Debug)]
 pub(super) struct KeyValue(pub(super) Value);
 

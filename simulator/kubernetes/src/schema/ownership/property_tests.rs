@@ -76,8 +76,8 @@ fn insert_if_some(object: &mut Value, field: &str, value: Option<Value>) {
     }
 }
 
-/// Generates a configuration whose map keys and list items come from `names`. The fixed fields are set only if `single`
-/// is true, so that configurations with disjoint names can share no fields.
+/// Generates an object to apply, with map keys and list items drawn from `names`. Its other fields are set only if
+/// `single` is true, so that a test can generate two objects that have no field in common.
 fn config_with_names(names: &'static [&'static str], single: bool) -> impl Strategy<Value = Value> {
     let scalars = (option::of(0..3_i64), option::of(any_labels(&["a"])), option::of(0..3_i64));
     let lists = (

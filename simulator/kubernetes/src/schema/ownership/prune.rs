@@ -1,6 +1,6 @@
-//! Removes the fields that a manager applied before but omits from its new configuration.
+//! The step of server-side apply that deletes the fields that a manager applied last time but now omits.
 //!
-//! Invariants: a field is removed only if no manager, including this one, still owns it.
+//! Invariants: a field is deleted only if no manager owns it any more.
 
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Removes from `merged` each field that the manager `me` applied last time (`previous`) and that no manager owns now.
+/// Deletes from `merged` the `previous` fields that the manager `me` no longer applies and no other manager owns.
 pub(super) fn prune(
     merged: &Value,
     previous: &FieldSet,

@@ -1,6 +1,6 @@
 //! Removes a set of fields from an object.
 //!
-//! A map or list that loses all its entries becomes null. To drop it entirely, the set must include the field itself.
+//! A map or list that loses all its entries becomes null. It is removed only if its own path is in the set.
 
 use serde_json::{Map, Value};
 

@@ -1,11 +1,10 @@
-//! Translates ownership of the replicas field between an object and its `Scale` subresource. Ownership of other fields
-//! is unaffected.
+//! Translates ownership of the replicas field between an object and its `Scale` subresource.
 //!
-//! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34) that affect clients that
-//! apply replicas:
-//! - An `Update` manager's identity includes the API version, which differs in the `Scale`. When ownership is copied
-//!   back to the object, that manager's replicas field therefore moves to a separate entry without a time.
-//! - If an `Update` manager has two entries, the next write reads only the last one.
+//! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34). They matter to clients
+//! that set replicas with server-side apply:
+//! - A `managedFields` entry of type `Update` is specific to one API version, and `Scale` has its own version. A write
+//!   to `Scale` therefore moves that manager's replicas field to a second entry, which has no timestamp.
+//! - If a manager has two such entries, the next write reads only the last one.
 //! - A `Scale` with zero replicas omits the replicas field, so the field has no owner afterwards.
 
 use serde_json::Value;
@@ -19,7 +18,7 @@ use super::{
 const SCALE_API_VERSION: &str = "autoscaling/v1";
 const SCALE_REPLICAS_PATH: &[&str] = &["spec", "replicas"];
 
-/// The field managers of an object that is being written through its `Scale` subresource.
+/// Carries the ownership of the replicas field between an object and its `Scale` subresource during one write.
 pub struct ScaleOwners<'a> {
     known: ManagedFields,
     replicas: &'a [&'a str],
@@ -32,7 +31,7 @@ impl<'a> ScaleOwners<'a> {
         Self { known: managers::read(object), replicas }
     }
 
-    /// Returns `scale` with `managedFields` listing the owners of the replicas field.
+    /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.
     #[must_use]
     pub fn copy_to_scale(&self, mut scale: Value) -> Value {
         let path = Path::from_fields(self.replicas);
@@ -49,7 +48,7 @@ impl<'a> ScaleOwners<'a> {
         scale
     }
 
-    /// Copies the owners of the replicas field from the written `scale` to `object`, whose version is `api_version`.
+    /// Updates the owners of `object`'s replicas field to match `scale`, after a write to the `Scale` subresource.
     pub fn copy_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
         let owners = managers::read(scale);
         let replicas = FieldSet::from_paths([self.replicas]);

@@ -1,4 +1,4 @@
-//! Updates field ownership after a write: detects conflicts, transfers fields and caps the number of updaters.
+//! Updates `managedFields` after a write: detects conflicts, reassigns fields and limits the number of entries.
 //!
 //! Invariants: a removed field has no owner, and a changed field is owned only by the writer.
 
@@ -17,11 +17,11 @@ use super::{
 };
 use crate::schema::types::TypeSchema;
 
-/// Removes the fields that `change` touches from the entry of every manager except `me`, and drops empty entries.
+/// Takes the fields that `change` touches away from all managers except `me`. Drops managers left without fields.
 ///
 /// # Errors
 ///
-/// Unless `force` is set, returns the conflicts with other managers and changes nothing.
+/// If another manager owns a changed field and `force` is not set, returns the conflicts and changes nothing.
 pub(super) fn take_ownership(
     managers: &mut ManagedFields,
     me: &ManagerId,

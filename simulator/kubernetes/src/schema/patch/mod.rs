@@ -49,8 +49,8 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     Ok(patched)
 }
 
-/// Adapts an operation to the real API server, which treats a missing field as null for `copy`, `replace` and `test`
-/// (`partialDoc.get` in `evanphx/json-patch`). Returns `None` for a no-op.
+/// Rewrites a JSON patch `copy`, `replace` or `test` of a missing field to treat that field as null, as the real API
+/// server does (`partialDoc.get` in `evanphx/json-patch`). Returns `None` if the operation can be skipped.
 fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
     let is_missing = |path: &str| {
         let (parent, field) = path.rsplit_once('/').unwrap_or_default();

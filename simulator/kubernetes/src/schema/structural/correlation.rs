@@ -1,4 +1,4 @@
-//! Finds the previous value of each part of an updated object. Only map fields and items of keyed lists can be matched.
+//! Pairs each part of an updated object with its old value, for validation. Items of lists without keys stay unpaired.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ pub(super) fn old_field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Va
     old?.as_object()?.get(name)
 }
 
-/// Returns the old item that has the same key as `item`. Always `None` unless the list is keyed.
+/// Finds the previous version of `item` in the `old` list, by its key fields. `None` if the list has no keys.
 pub(super) fn old_item<'a>(
     old: Option<&'a Value>,
     item: &Value,

@@ -43,7 +43,7 @@ fn replace_null(value: &mut Value, schema: &Schema) {
     }
 }
 
-/// Removes each null field whose schema is not nullable and has no default.
+/// Recursively removes null fields, except those whose schema is nullable or has a default, or that have no schema.
 pub(super) fn drop_nulls(value: &mut Value, schema: Option<&Schema>) {
     match value {
         Value::Object(fields) => {

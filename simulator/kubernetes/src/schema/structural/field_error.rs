@@ -19,7 +19,7 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// The `reason` of the cause in a `Status`.
+    /// Returns the name of this error kind in an API error response (`details.causes[].reason`).
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -80,7 +80,7 @@ impl FieldError {
         Self { value, ..Self::new(path, ErrorKind::Invalid, Value::Null, detail) }
     }
 
-    /// Creates the error that an API server adds when other errors prevent CEL rules from running.
+    /// Creates the error that tells the client that CEL rules were skipped because the object has other errors.
     pub(super) fn rules_not_checked() -> Self {
         let detail = "some validation rules were not checked because the object was invalid; \
                       correct the existing errors to complete validation";
@@ -133,7 +133,7 @@ impl FieldPath {
         Self(format!("{}[{index}]", self.0))
     }
 
-    /// Returns the path as it appears inside validation messages, where the root is an empty string.
+    /// Returns the path as text, such as `spec.size`. The root path is an empty string.
     pub(super) fn as_str(&self) -> &str {
         &self.0
     }

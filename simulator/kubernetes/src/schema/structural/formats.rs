@@ -42,7 +42,7 @@ const UNMODELLED_FORMATS: &[&str] = &[
     "rgbcolor",
 ];
 
-/// Looks up a format by name. Returns `None` if an API server does not validate it.
+/// Looks up a string format, such as `date-time`. Returns `None` for a format that a real API server does not validate.
 ///
 /// # Errors
 ///

@@ -1,6 +1,6 @@
 //! Validates that the items of sets and keyed lists (`x-kubernetes-list-type`) are unique.
 //!
-//! Each duplicate is reported once, at its second occurrence. The caller handles ratcheting.
+//! Each duplicate is reported once, at its second occurrence. The caller decides whether to tolerate old duplicates.
 
 use serde_json::{Map, Value};
 

@@ -18,7 +18,7 @@ use self::{
 };
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
-/// The position of a schema: at the root, describing a field or item, or only constraining values (as inside `allOf`).
+/// Where a schema is nested: at the root, under a field or list item, or in `allOf` and similar (constraints only).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SchemaLevel {
     Root,

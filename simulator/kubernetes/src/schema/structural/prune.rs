@@ -1,6 +1,6 @@
-//! Prunes fields that the schema does not declare. Metadata is pruned in `object_meta`.
+//! Removes fields that a CRD's schema does not declare. `metadata` is handled separately, in `object_meta`.
 //!
-//! Where unknown fields are preserved, the contents of declared fields are still pruned.
+//! With `x-kubernetes-preserve-unknown-fields`, undeclared fields are kept, but declared ones are still pruned inside.
 
 use serde_json::Value;
 

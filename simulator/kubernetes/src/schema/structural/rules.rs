@@ -1,8 +1,8 @@
 //! Walks an object and evaluates its CEL rules (`x-kubernetes-validations`), binding `self` and `oldSelf`. See [`Rule`]
 //! for compilation.
 //!
-//! Invariants: rules run only on non-null values. A transition rule runs only if there is an old value, unless it sets
-//! `optionalOldSelf`.
+//! Invariants: rules run only on non-null values. A rule that uses `oldSelf` is skipped if there is no old value,
+//! unless the rule sets `optionalOldSelf`.
 
 mod cel_value;
 mod conversions;
@@ -36,11 +36,11 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
 }
 
 struct VisitContext<'a> {
-    /// The schema that supplies the CEL rules.
+    /// The schema whose `x-kubernetes-validations` rules are evaluated on the current value.
     rules: &'a Schema,
-    /// The schema that supplies the value's type. Differs from `rules` inside `allOf`.
+    /// The schema that defines the value's type. In an `allOf` branch, this is the enclosing schema, not the branch.
     types: &'a Schema,
-    /// Whether the value is the root or an embedded resource, and thus has metadata.
+    /// Whether the value is a whole Kubernetes object (top-level or embedded), so that rules can read its metadata.
     is_object: bool,
     path: FieldPath,
 }

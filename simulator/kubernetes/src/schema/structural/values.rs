@@ -54,7 +54,7 @@ fn validate_value(
     outcome
 }
 
-/// Validates `value` and reports its errors even if it equals `old`. Errors in unchanged children are still ignored.
+/// Validates `value` even if the update left it unchanged. Its unchanged fields and items still have errors ignored.
 fn validate_without_ratcheting(
     value: &Value,
     old: Option<&Value>,
@@ -192,7 +192,7 @@ fn check_combinators(
     }
 }
 
-/// Returns the result of the branch that passed the most checks. A tie goes to the first.
+/// Picks the failed `anyOf` or `oneOf` branch whose errors are reported: the first one that passed the most checks.
 fn closest_matching_branch(outcomes: Vec<CheckResults>) -> CheckResults {
     let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
     best.unwrap_or_default()

@@ -1,7 +1,7 @@
 //! The OpenAPI schemas of the built-in kinds, recorded from a real API server.
 //!
-//! `simulator/tests/kubernetes/types.rs` records them from Kubernetes' OpenAPI documents (Apache-2.0), keeping their
-//! names and format.
+//! `simulator/tests/kubernetes/types.rs` extracts the schemas from Kubernetes' OpenAPI documents (Apache-2.0). Schema
+//! names and the document format are unchanged.
 
 use std::{collections::BTreeMap, sync::OnceLock};
 
@@ -13,10 +13,10 @@ const REF_PREFIX: &str = "#/components/schemas/";
 
 #[derive(Deserialize)]
 pub(crate) struct BuiltinSchemas {
-    /// The schemas of the fields common to all objects.
+    /// The schemas of the top-level fields that every Kubernetes object has, such as `metadata`, by field name.
     pub(crate) object: Map<String, Value>,
     pub(crate) definitions: BTreeMap<String, Value>,
-    /// The name of the schema of each `(apiVersion, kind)`.
+    /// Maps each `(apiVersion, kind)` to the name of its schema in `definitions`.
     #[serde(skip)]
     pub(crate) kinds: BTreeMap<(String, String), String>,
 }

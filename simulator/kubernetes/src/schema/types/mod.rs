@@ -1,10 +1,10 @@
 //! [`TypeSchema`], the type tree that server-side apply and strategic merge patch use to merge objects.
 //!
-//! It is built from the OpenAPI schema of a CRD or built-in kind, and says which lists are keyed, sets or atomic, and
-//! which maps are atomic. It does not cover required fields or defaults.
+//! The tree is built from the OpenAPI schema of a CRD or built-in kind. It says how each list and map is merged: by
+//! key, as a set, or replaced as a whole. It does not cover required fields or defaults.
 //!
-//! Invariants: a tree is immutable and shared. A field that it does not describe is either [`Shape::Open`] or an error
-//! in the object.
+//! Invariants: a tree is immutable and shared. A field that the tree does not declare is an error, unless the schema
+//! allows arbitrary content there ([`Shape::Open`]).
 
 mod builtin_schemas;
 mod open_api;
@@ -22,8 +22,8 @@ pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
-    /// An empty object of this kind, as Go serializes it. On a create, the manager owns only what differs from this
-    /// object, so the parent fields that it already contains are not listed in `managedFields`.
+    /// An empty object of this kind, as Go serializes it. A create is treated as an update of this object, so fields
+    /// that are already present in it, such as an empty `spec`, are not listed in `managedFields`.
     pub(super) zero: Value,
     /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,
@@ -75,7 +75,7 @@ pub(super) struct TypeNode {
 /// The granularity at which a value is merged and owned in server-side apply.
 #[derive(Debug)]
 pub(super) enum Shape {
-    /// A scalar of unknown type, or an atomic map or list, which is owned and replaced as a whole.
+    /// A value that has one owner and is replaced as a whole: an atomic map or list, or a scalar of unknown type.
     Leaf,
     Scalar(Scalar),
     /// A map or struct whose fields are owned individually.
@@ -90,7 +90,7 @@ pub(super) enum Shape {
     },
     /// An unordered list of scalars (`x-kubernetes-list-type: set`).
     Set,
-    /// No schema applies: a map value is merged field by field, and any other value is replaced whole.
+    /// A value without a schema. A JSON object is merged field by field; anything else is replaced as a whole.
     Open,
 }
 
@@ -106,7 +106,7 @@ pub enum Scalar {
 /// The handling of fields that a map's schema does not declare (`additionalProperties`).
 #[derive(Debug)]
 pub(super) enum AdditionalFields {
-    /// Undeclared fields are map entries of this type.
+    /// Fields that the schema does not declare are allowed, and their values have this type.
     Entries(Arc<TypeNode>),
     /// Undeclared fields are not allowed.
     Closed,
@@ -121,9 +121,9 @@ pub(super) struct ListMapKey {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatchStrategy {
-    /// For lists: the key by which items are merged. `Some("")` merges a list of scalars.
+    /// The field that identifies list items when a patch is merged. Empty for scalars; `None` replaces the list.
     pub(super) merge_key: Option<String>,
-    /// For maps and list items: whether fields not listed in `$retainKeys` are cleared.
+    /// Whether a patch's `$retainKeys` takes effect on this map or list item, deleting the fields that it omits.
     pub(super) retain_keys: bool,
     /// For maps: whether a patch replaces the whole map.
     pub(super) replace: bool,
@@ -159,8 +159,8 @@ impl TypeNode {
         }
     }
 
-    /// Whether `field` is a declared struct field rather than a map entry. A map entry is owned directly; a struct
-    /// field is owned through its contents.
+    /// Whether the schema declares a property named `field`, as opposed to allowing it as a map key. A manager that
+    /// sets a map key owns that key, but a manager that sets a declared object property owns only the fields inside.
     pub(super) fn declares_field(&self, field: &str) -> bool {
         matches!(&self.shape, Shape::Map { fields, .. } if fields.contains_key(field))
     }

@@ -12,8 +12,8 @@ use super::{
     builtin_schemas::{recorded_schemas, ref_name},
 };
 
-/// Timestamp fields that Go always serializes, because `omitempty` does not apply to structs. The schemas do not say
-/// so.
+/// Timestamp fields that Go serializes even when unset (`omitempty` ignores structs), although OpenAPI marks them
+/// optional.
 const ALWAYS_SERIALIZED_TIMES: [&str; 5] = [
     "eventTime",
     "firstTimestamp",
@@ -39,7 +39,7 @@ pub(super) fn built_in_type(schema: &Value) -> TypeSchema {
     }
 }
 
-/// Returns the JSON that Go serializes for an object with no fields set.
+/// Returns the JSON form of the zero value of the Go struct that `schema` describes.
 fn zero_value(schema: &Value) -> Value {
     let properties = schema["properties"].as_object().into_iter().flatten();
     let required = |name: &String| {
@@ -67,8 +67,8 @@ fn add_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
     fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
 }
 
-/// Builds the type node for `schema`. `open` is true if an ancestor sets `x-kubernetes-preserve-unknown-fields`. For
-/// field ownership, unlike for pruning, all descendants inherit that setting.
+/// Converts an OpenAPI `schema` to a [`TypeNode`]. `open` means that unknown fields are allowed because an ancestor
+/// sets `x-kubernetes-preserve-unknown-fields`. Server-side apply, unlike pruning, applies that to all descendants.
 fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
 }
@@ -145,7 +145,7 @@ fn list_map_keys(schema: &Value) -> Vec<ListMapKey> {
     names.map(|name| ListMapKey { name: name.to_owned(), default: default(name) }).collect()
 }
 
-/// Reads the strategic merge patch rules, which only built-in kinds have.
+/// Reads the `x-kubernetes-patch-*` keywords, which control strategic merge patches. Only built-in kinds have them.
 fn patch_strategy(schema: &Value) -> PatchStrategy {
     let strategy = string_keyword(schema, "x-kubernetes-patch-strategy").unwrap_or_default();
     let does = |what: &str| strategy.split(',').any(|it| it == what);

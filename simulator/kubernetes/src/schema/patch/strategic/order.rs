@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::schema::{go_format::go_format, patch::PatchError};
 
-/// Checks that the items a patch adds or changes are in the order of its `$setElementOrder` list.
+/// Checks that the list items in `patch` appear in the same order as in `order`, the patch's `$setElementOrder` list.
 pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result<(), PatchError> {
     let kept: Vec<Value> =
         patch.iter().filter(|item| item.get(super::PATCH_DIRECTIVE).is_none()).cloned().collect();
@@ -23,13 +23,13 @@ pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result
     ))
 }
 
-/// Returns an item's merge key value, or the item itself in a list of primitives.
+/// Returns what identifies a list item: its field named `key`, or the whole item if `key` is empty (a list of scalars).
 fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
-/// Sorts `merged`. Items listed in `order` (the `$setElementOrder` list), or in `patch` if `order` is `None`, follow
-/// that list's order. The remaining items are placed among them according to their position in `live`.
+/// Orders the items of `merged`, a list that a strategic merge patch produced. The order comes from `order` (the
+/// `$setElementOrder` list), or else from `patch`. Items not named there are interleaved by their position in `live`.
 pub(super) fn reorder(
     merged: Vec<Value>,
     live: &[Value],

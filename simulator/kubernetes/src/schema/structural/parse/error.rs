@@ -9,8 +9,8 @@ pub enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
-        /// The location in the schema, such as `openAPIV3Schema.properties[spec].type`. It omits the path from the
-        /// CRD's root to the schema, which depends on the CRD's list of versions.
+        /// The location of the error, such as `openAPIV3Schema.properties[spec].type`. It is relative to the schema,
+        /// because the schema's own path in the CRD depends on the CRD's list of versions.
         path: String,
         /// The error message, such as `Required value: must not be empty for specified object fields`.
         problem: String,
@@ -79,7 +79,7 @@ impl SchemaPath {
         SchemaError::NotModelled { path: self.0.to_string(), what: what.into() }
     }
 
-    /// Converts a field error to a schema error by prefixing its path with this location.
+    /// Turns `error`, found in a value at this schema location (such as a default), into an error in the schema.
     pub(super) fn prefix_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),

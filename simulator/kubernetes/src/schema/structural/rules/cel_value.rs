@@ -1,6 +1,6 @@
 //! Converts JSON values to CEL values according to their schema.
 //!
-//! Field names are escaped as rules must write them; map keys are not. Undeclared fields are omitted.
+//! Property names are escaped for CEL (`a-b` becomes `a__dash__b`); map keys are not. Undeclared fields are omitted.
 
 #![expect(clippy::disallowed_types, reason = "the CEL library's API requires HashMap")]
 
@@ -41,7 +41,8 @@ const RESERVED_WORDS: &[&str] = &[
     "while",
 ];
 
-/// Converts a whole resource to CEL. Rules always see `apiVersion`, `kind`, `metadata.name` and `generateName`.
+/// Converts a whole Kubernetes object to CEL. `apiVersion`, `kind`, `metadata.name` and `metadata.generateName` are
+/// included even if `schema` does not declare them.
 pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
     let Value::Object(fields) = object else {
         return from_json(object, Some(schema));

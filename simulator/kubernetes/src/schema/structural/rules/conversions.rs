@@ -1,7 +1,7 @@
 //! CEL type names and conversion functions: `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`. As CEL specifies,
-//! each conversion also accepts a value of its own type.
+//! converting a value to the type that it already has is allowed.
 //!
-//! Invariants: a type name equals the result of `type` on a value of that type, so the two can be compared.
+//! Invariants: `type(x)` returns the same value as the type's name, so comparisons such as `type(1) == int` work.
 
 #![expect(clippy::disallowed_types, reason = "the CEL library's API requires HashMap")]
 
@@ -14,7 +14,7 @@ use kube_cel::cel::{
     objects::{Key, Map, ValueType},
 };
 
-/// The unqualified type names that rules may use.
+/// The names of CEL's basic types, which a rule can use as values, as in `type(self) == string`.
 const TYPE_NAMES: [&str; 10] =
     ["bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"];
 

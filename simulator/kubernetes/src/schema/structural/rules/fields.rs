@@ -1,6 +1,6 @@
-//! Checks that the fields a CEL rule selects on `self` and `oldSelf` exist in the schema.
+//! Checks that the fields that a CEL rule reads from `self` and `oldSelf` exist in the schema.
 //!
-//! This rejects a typo with the CRD instead of with the first object. Operators and functions are not type-checked.
+//! A misspelled field is thus rejected when the CRD is created. Operators and functions are not type-checked.
 
 use kube_cel::cel::{
     IdedExpr,
@@ -10,15 +10,15 @@ use kube_cel::cel::{
 use super::cel_value;
 use crate::schema::structural::schema::{JsonType, Schema};
 
-/// The schema of a CEL expression's value, and whether that value is a whole resource with metadata. `None` if the
-/// value is computed rather than selected from `self` or `oldSelf`, or if it has no schema.
+/// The inferred type of a CEL expression: its schema, and whether it is a whole Kubernetes object with metadata. `None`
+/// if unknown, because the expression is not a field of `self` or `oldSelf`, or that field has no schema.
 type InferredType<'a> = Option<(&'a Schema, bool)>;
 
-/// Checks a CEL rule against the schema.
+/// Type-checks a CEL rule against `schema`. `object` is true if `self` is a whole Kubernetes object.
 ///
 /// # Errors
 ///
-/// Returns the real compiler's message for the first undefined field, or if the rule is not boolean.
+/// Returns the real API server's message if the rule uses an undefined field or does not evaluate to a boolean.
 pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
     match infer_schema(rule, schema, object)? {
         Some((schema, _)) if schema.kind.is_some_and(|kind| kind != JsonType::Boolean) => {

@@ -38,7 +38,7 @@ pub(super) struct RuleInput<'a> {
     pub(super) schema: &'a Schema,
     pub(super) is_object: bool,
     pub(super) path: &'a FieldPath,
-    /// `value` and `old` converted to CEL values, computed once and shared by all rules.
+    /// A cache of `value` and `old` as CEL values, so that they are converted only once for all rules.
     pub(super) converted: OnceCell<(CelValue, Option<CelValue>)>,
 }
 

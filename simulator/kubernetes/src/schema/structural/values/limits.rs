@@ -1,6 +1,6 @@
 //! Checks the schema constraints on a single value: length, range, pattern, format and enum.
 //!
-//! A string gets at most one error for its length and pattern combined.
+//! If a string violates both a length limit and its pattern, only one error is reported.
 
 use serde_json::{Number, Value};
 
