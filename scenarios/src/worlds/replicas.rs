@@ -1,7 +1,7 @@
-//! Two replicas of this build's operator, which elect a leader through a Lease.
+//! Runs two replicas of this repository's operator, which elect a leader through a Lease.
 //!
-//! A replica that is killed comes back under a new identity, as a replaced pod does. No replica
-//! acts until the Lease of the old identity has expired.
+//! A killed replica restarts under a new Lease holder identity, like a replaced pod. If the killed replica was the
+//! leader, neither replica acts until its Lease expires.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{failed_to, planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult};
 use crate::report::run::RunRequest;
 
-/// The namespace of the Lease. In the scenario's own namespace, the Lease would count as a leftover object.
+/// The namespace of the leader election Lease. In the scenario's namespace, the Lease would be reported as a leak.
 const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 

@@ -1,8 +1,8 @@
-//! Implements [`World`] on the simulated Kubernetes, for the `sim`, `serve` and `process` worlds. It works in both
-//! virtual and real time.
+//! Implements [`World`] on the simulated Kubernetes. The `sim`, `serve` and `process` run modes all use this module, so
+//! it works in both simulated and real time.
 //!
-//! Invariants: the user and the operator run on separate hosts, and only the operator's calls are counted. A killed
-//! operator restarts automatically. Ending a fault restores the previous state.
+//! Invariants: the simulated user and the operator run on separate hosts, and only the operator's calls are counted. A
+//! killed operator restarts automatically. Ending a fault undoes the fault's changes.
 
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
@@ -48,8 +48,8 @@ const BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
-/// Starts the operator and the simulated user, then runs the scenario. The caller sets `trace_hash`, which is only
-/// meaningful in a deterministic world.
+/// Starts the operator and the simulated user, then runs the scenario. The result's `trace_hash` is left for the caller
+/// to set, because only the caller knows whether the run is deterministic.
 ///
 /// # Errors
 ///
@@ -95,7 +95,7 @@ struct SimulatedWorld {
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// A separate counter that keeps the user's calls out of the operator's call counts. It is never read.
+    /// Receives the simulated user's call counts, so that they do not mix with the operator's. Nothing reads it.
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,

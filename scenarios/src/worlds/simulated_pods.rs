@@ -60,27 +60,27 @@ impl PodBackend {
         }
     }
 
-    /// Drops or delays the packets that the target of fault `it` exchanges with the other pods and with `hosts`.
+    /// Drops or delays the traffic between the pod that `fault` targets and both the other pods and `hosts`.
     pub(super) fn inject_network_fault(
         &self,
-        it: &ActiveFault,
+        fault: &ActiveFault,
         packets: NetworkFault,
         hosts: &[HostId],
     ) -> WorldResult {
         match (self, packets) {
             (Self::Simulated(pods), packets) => {
-                inject_simulated_network_fault(pods, it, packets, hosts)
+                inject_simulated_network_fault(pods, fault, packets, hosts)
             }
             #[cfg(target_os = "linux")]
             (Self::Processes(faults), NetworkFault::Lost { to: true, from: true })
-                if it.victim.peer.is_none() =>
+                if fault.victim.peer.is_none() =>
             {
-                let (for_undo, pod) = (faults.clone(), it.victim.pod.clone());
-                it.add_async_undo(move || {
+                let (for_undo, pod) = (faults.clone(), fault.victim.pod.clone());
+                fault.add_async_undo(move || {
                     let plugged = ignore_not_found(for_undo.plug(NAMESPACE, &pod, true));
                     std::future::ready(plugged)
                 });
-                ignore_not_found(faults.plug(NAMESPACE, &it.victim.pod, false))
+                ignore_not_found(faults.plug(NAMESPACE, &fault.victim.pod, false))
             }
             #[cfg(target_os = "linux")]
             (Self::Processes(_), _) => Err(unsupported_error("")),

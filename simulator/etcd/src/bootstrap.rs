@@ -1,7 +1,7 @@
-//! Creates a member's data directory, replays an existing one, and implements `--force-new-cluster`.
+//! Creates a member's data directory, rebuilds the state from an existing one, and implements `--force-new-cluster`.
+//! See [`super::startup`] for the startup sequence.
 //!
-//! Invariants: a replayed state is the state at the log's commit index. See [`super::startup`] for the startup
-//! sequence.
+//! Invariants: a rebuilt state includes exactly the entries up to the log's commit index.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ pub(super) fn initial_members(cluster: &BTreeMap<String, Vec<Url>>, token: &str)
 
 /// Creates the data directory for a member of a new cluster. Its log starts with a committed entry that adds each
 /// member.
-pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
+pub(super) fn found(member_id: u64, members: &[PbMember]) -> DataDir {
     let cluster = identity::cluster_id(members.iter().map(|member| member.id));
     let changes = members.iter().map(|member| Change::Add(member.clone()));
     let entries: Vec<Entry> =
@@ -44,18 +44,18 @@ pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
     let hard_state = Some(HardState { term: 1, vote: 0, commit });
     log.write(&LogWrite { hard_state, entries, snapshot: None });
     DataDir {
-        identity: Some(DataDirIdentity { member: own, cluster }),
+        identity: Some(DataDirIdentity { member: member_id, cluster }),
         log,
         synced_commit: commit,
         ..DataDir::default()
     }
 }
 
-/// Creates the data directory for a member that joins an existing cluster. The log is empty, and the URLs of `peers`
-/// are stored so that they can replicate to this member.
-pub(super) fn join(own: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
+/// Creates the data directory for a member that joins an existing cluster. The log starts empty, so the URLs of `peers`
+/// are stored separately. The member needs them to receive the log from those peers.
+pub(super) fn join(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
     let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
-    let identity = Some(DataDirIdentity { member: own, cluster });
+    let identity = Some(DataDirIdentity { member: member_id, cluster });
     DataDir { identity, remotes, ..DataDir::default() }
 }
 

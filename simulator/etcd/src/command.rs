@@ -46,8 +46,7 @@ pub(super) enum Op {
     /// Sets the cluster version, as decided by the leader.
     #[prost(string, tag = "11")]
     ClusterVersion(String),
-    /// Grows the database to this many bytes with synthetic data. A value of 0 deletes and compacts that data. Real
-    /// etcd has no such operation.
+    /// Simulator only: pads the database with synthetic data up to this many bytes. 0 removes the synthetic data.
     #[prost(int64, tag = "12")]
     Grow(i64),
     /// Enables a downgrade to this version, or cancels the downgrade if empty.
@@ -130,7 +129,7 @@ pub(super) struct StateDump {
     pub(super) auth: Option<AuthStore>,
 }
 
-/// One MVCC version of a key in a snapshot.
+/// One revision of one key (a write or a deletion), as encoded in a Raft snapshot.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct VersionDump {
     #[prost(int64, tag = "1")]

@@ -1,7 +1,8 @@
-//! A deterministic wrapper around raft-rs for one member. It orders log writes, syncs, sends and applies.
+//! A deterministic wrapper around raft-rs for one member. It decides when to write and fsync the log, send messages and
+//! apply entries.
 //!
-//! Invariants: a follower's acknowledgements and votes are durable before they are sent. At most one sync is in flight.
-//! The same seed gives the same election timeouts.
+//! Invariants: a follower's acknowledgements and votes are on disk before they are sent. At most one fsync runs at a
+//! time. The same seed gives the same election timeouts.
 
 use raft::{
     Config, ProgressState, RawNode, ReadState, SnapshotStatus, StateRole,
@@ -57,8 +58,8 @@ pub(super) enum RaftPanic {
 }
 
 impl Consensus {
-    /// Starts Raft on `log`. The caller has applied the entries up to `applied`, which resulted in the configuration
-    /// `members`.
+    /// Starts Raft on `log`. `applied` is the last index that the caller has applied, and `members` lists the voters
+    /// and learners as of that index.
     pub(super) fn start(
         id: u64,
         mut log: RaftLog,
@@ -88,7 +89,7 @@ impl Consensus {
         consensus
     }
 
-    /// Records that this process created the log, so its commit index counts for [`Self::written_commit_index`].
+    /// Call after creating a new log: makes [`Self::written_commit_index`] return the log's initial commit index.
     pub(super) fn mark_log_created(&mut self) {
         self.written_commit = self.commit_index();
     }
@@ -141,8 +142,8 @@ impl Consensus {
         Ok(())
     }
 
-    /// Fails if `message` shows that this member has lost log entries. Both etcd and raft-rs panic in that case, and a
-    /// panic in raft-rs would end the whole simulation.
+    /// Fails if the leader's heartbeat `message` commits entries that this member's log has lost. etcd panics in that
+    /// case. So does raft-rs, which would end the whole simulation, so this check must come first.
     fn check_for_lost_log(&self, message: &Message) -> Result<(), RaftPanic> {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
@@ -196,7 +197,7 @@ impl Consensus {
         self.node.advance_apply_to(index);
     }
 
-    /// Returns Raft's next batch of work, or `None` if there is none or a sync is in flight.
+    /// Returns Raft's next messages to send and entries to apply. `None` if there are none, or during an fsync.
     pub(super) fn next_output(&mut self) -> Option<RaftOutput> {
         if self.syncing.is_some() || !self.node.has_ready() {
             return None;
@@ -296,8 +297,7 @@ impl Consensus {
         self.node.raft.raft_log.committed
     }
 
-    /// Returns the commit index that this process last wrote, or 0 if it has written none. An index written before a
-    /// restart does not count.
+    /// Returns the last commit index written to the log since this process started, or 0 if none has been written.
     pub(super) fn written_commit_index(&self) -> u64 {
         self.written_commit
     }
@@ -310,8 +310,8 @@ impl Consensus {
         self.node.raft.prs().get(member).map(|progress| progress.matched)
     }
 
-    /// Replaces raft-rs's random election timeout, which uses thread-local entropy, with one derived from the seed.
-    /// Must run before the next tick.
+    /// Derives the randomized election timeout from the seed, because raft-rs's own choice is not reproducible. Call
+    /// this before the next tick.
     fn set_seeded_election_timeout(&mut self) {
         let election = self.node.raft.election_timeout();
         let spread =

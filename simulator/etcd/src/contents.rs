@@ -15,11 +15,11 @@ pub struct DataDirSummary {
     pub cluster: u64,
     /// The last entry that the member knows to be committed.
     pub committed: LogEntryId,
-    /// Whether the volume was rolled back to a snapshot and its commit index is still lower than before the rollback.
+    /// Whether the volume was rolled back to an older snapshot, and its commit index has not caught up since.
     pub is_rolled_back: bool,
 }
 
-/// Identifies one Raft log entry. Two logs that share an entry also share all earlier entries.
+/// Identifies one Raft log entry. By Raft's log matching property, it also identifies all the entries before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntryId {
     pub index: u64,
@@ -29,7 +29,7 @@ pub struct LogEntryId {
 }
 
 impl DataDirSummary {
-    /// Whether a leader has committed an entry to this log. Until then, the data directory holds only the initial
+    /// Whether this log has a committed entry from an elected leader. If not, the data directory holds only the initial
     /// member list or a restored snapshot.
     #[must_use]
     pub fn has_had_leader(&self) -> bool {
@@ -44,10 +44,10 @@ impl Disk {
         self.map_data_dirs(summarize_data_dir).into_iter().flatten().collect()
     }
 
-    /// Whether a usable log on the disk contains the entry `mark`, or has been compacted past it.
+    /// Whether an uncorrupted Raft log on this disk has `entry`. An entry that was already compacted counts as present.
     #[must_use]
-    pub fn contains_entry(&self, mark: &LogEntryId) -> bool {
-        let has = |dir: &DataDir| is_usable(dir) && has_entry(&dir.log, mark);
+    pub fn contains_entry(&self, entry: &LogEntryId) -> bool {
+        let has = |dir: &DataDir| is_usable(dir) && has_entry(&dir.log, entry);
         self.map_data_dirs(has).contains(&true)
     }
 }
@@ -71,13 +71,13 @@ fn summarize_data_dir(dir: &DataDir) -> Option<DataDirSummary> {
     })
 }
 
-fn has_entry(log: &RaftLog, mark: &LogEntryId) -> bool {
-    if mark.index < log.compacted_index() {
+fn has_entry(log: &RaftLog, entry: &LogEntryId) -> bool {
+    if entry.index < log.compacted_index() {
         return true;
     }
-    let (ours, theirs) = (entry_data(log, mark.index), &mark.data);
+    let (ours, theirs) = (entry_data(log, entry.index), &entry.data);
     let differs = ours.is_some() && theirs.is_some() && ours != *theirs;
-    log.term_of(mark.index) == Some(mark.term) && !differs
+    log.term_of(entry.index) == Some(entry.term) && !differs
 }
 
 fn entry_data(log: &RaftLog, index: u64) -> Option<Vec<u8>> {

@@ -1,7 +1,7 @@
-//! Converts the replicated state to and from etcd's bbolt database file, which is also the snapshot format.
+//! Converts the replicated state to and from etcd's bbolt database file, which is also the snapshot format. The
+//! `etcd_database` crate writes the bbolt pages.
 //!
-//! Invariants: real `etcdutl` can restore the file. The membership is omitted, because a restore replaces it.
-//! `etcd_database` lays out the pages.
+//! Invariants: real `etcdutl` can restore the file. The file lists no members, because a restore replaces them.
 
 use std::sync::Arc;
 
@@ -102,7 +102,7 @@ fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
     rows
 }
 
-/// Decodes a database file. Also returns the revision of the scheduled compaction, which the caller must still apply.
+/// Decodes a database file into its state and the revision at which the caller must still compact that state.
 pub(super) fn decode_database(file: &[u8]) -> Result<(StateDump, i64), DecodeStateError> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");

@@ -20,7 +20,7 @@ const DEFAULT_SYNC_DELAY: Duration = Duration::from_micros(1500);
 #[derive(Clone, Debug)]
 pub struct Disk {
     inner: Arc<Mutex<DiskState>>,
-    /// The mount's `subPath`, which prefixes the paths of data directories.
+    /// The `subPath` of the volume mount. All data directory paths are relative to this folder.
     folder: String,
 }
 
@@ -31,7 +31,7 @@ struct DiskState {
     files: Arc<InMemory>,
     sync_time: Duration,
     is_full: bool,
-    /// The database file locks, by data directory.
+    /// The lock on each data directory's database file, by path. A lock is held while its `Weak` can be upgraded.
     locks: BTreeMap<String, Weak<()>>,
 }
 
@@ -40,10 +40,10 @@ pub(super) struct DataDir {
     /// The member and cluster IDs in the write-ahead log, or `None` if there is no log yet.
     pub(super) identity: Option<DataDirIdentity>,
     pub(super) log: RaftLog,
-    /// The last commit index that was synced. etcd does not sync for a commit index alone, so a killed process can lose
-    /// the latest one.
+    /// The last commit index that was flushed to disk. etcd does not fsync when only the commit index changes, so a
+    /// killed process can restart from this older index.
     pub(super) synced_commit: u64,
-    /// The peer URLs, by member ID, that this member fetched when it joined.
+    /// The other members' peer URLs by member ID, as fetched from the cluster when this member joined.
     pub(super) remotes: BTreeMap<u64, Vec<String>>,
     /// The size of the database file in bytes. Only defragmentation shrinks it.
     pub(super) allocated: i64,
@@ -101,8 +101,8 @@ impl Disk {
         Self { inner: Arc::clone(&self.inner), folder: folder.to_owned() }
     }
 
-    /// Erases the disk. A running process keeps its in-memory state, but its later writes do not recreate a usable data
-    /// directory.
+    /// Deletes everything on the disk. A process that is using the disk keeps running on its in-memory state, but
+    /// cannot write a usable data directory again.
     pub fn erase(&self) {
         let mut content = self.inner.lock();
         content.dirs.clear();
@@ -186,8 +186,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// Returns this disk without the bit flips in its databases, which only a hash check would detect. The result is an
-    /// independent copy if there were bit flips, and otherwise shares this disk's contents.
+    /// Returns a copy of this disk in which silent database corruption (bit flips) is undone. If there is no such
+    /// corruption, returns a handle to the same disk instead of a copy.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {
@@ -219,8 +219,8 @@ pub(super) struct Dir {
 }
 
 impl Dir {
-    /// Returns the data directory at the absolute `path`. `disks` is keyed by mount path, and the innermost mount that
-    /// contains `path` is used. If no mount contains it, the directory is on a new, empty disk.
+    /// Returns the data directory at the absolute `path`, on the disk whose mount path is the longest prefix of `path`.
+    /// `disks` is keyed by mount path. If no mount path matches, uses a new, empty disk.
     pub(super) fn locate(disks: &BTreeMap<String, Disk>, path: &str) -> Self {
         let inside = |mount: &str| {
             let rest = path.strip_prefix(mount.trim_end_matches('/'))?;

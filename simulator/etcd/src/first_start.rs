@@ -26,7 +26,7 @@ use crate::{
 /// The peer URLs in `--initial-cluster`, by member name.
 type InitialCluster = BTreeMap<String, Vec<Url>>;
 
-/// The per-peer timeout for the check that a bootstrapping member has not already been bootstrapped.
+/// Timeout for asking one peer whether this member, which is about to bootstrap, has already been bootstrapped.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -100,8 +100,8 @@ async fn join_existing(
     Ok(join(own, cluster_id, &existing))
 }
 
-/// Maps each name in `--initial-cluster` to an existing member's ID. Peer URLs match if they are equal or resolve to
-/// the same addresses.
+/// Maps each name in `--initial-cluster` to the ID of the `existing` member that has the same peer URLs. URLs count as
+/// the same if they are equal or resolve to the same addresses.
 async fn match_members(
     process: &Process,
     existing: &[PbMember],

@@ -118,7 +118,7 @@ impl Membership {
         }
     }
 
-    /// Updates a member's peer URLs. `drops_learner` reproduces the etcd bug that also clears the learner flag.
+    /// Updates a member's peer URLs. If `drops_learner` is true, a learner also becomes a voter, to mimic an etcd bug.
     pub(super) fn update_peer_urls(
         &mut self,
         update: &PbMember,
@@ -144,28 +144,28 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether the voters that have ever started would still form a quorum after a voter is added.
+    /// Whether enough voters have started to form a quorum after one is added. Always true for a lone started voter.
     pub(super) fn can_add_voter(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
 
-    /// Whether the voters that have ever started would still form a quorum after voter `id` is removed.
+    /// Whether enough voters have started to form a quorum without voter `id`. A voter that is now down still counts.
     pub(super) fn can_remove_voter(&self, id: u64) -> bool {
         let (voters, started) = self.count_voters(Some(id));
         started >= quorum(voters)
     }
 
-    /// Whether the voters that have ever started would form a quorum after a started learner is promoted.
+    /// Whether enough voters have started to form a quorum after a learner is promoted. The learner counts as started.
     pub(super) fn can_promote_learner(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         started + 1 >= quorum(voters + 1)
     }
 
-    /// Returns the number of voters, and how many of them have ever started. Neither counts the member `without`.
-    fn count_voters(&self, without: Option<u64>) -> (usize, usize) {
-        let counted = || self.voters().filter(|member| Some(member.id) != without);
+    /// Returns (number of voters, number of voters that have ever started), leaving out the member `excluded`.
+    fn count_voters(&self, excluded: Option<u64>) -> (usize, usize) {
+        let counted = || self.voters().filter(|member| Some(member.id) != excluded);
         (counted().count(), counted().filter(|member| !member.name.is_empty()).count())
     }
 }

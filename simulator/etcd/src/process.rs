@@ -69,9 +69,11 @@ impl Running {
         self.shared.lines()
     }
 
-    /// Grows the cluster's database to `bytes` with synthetic data, which takes disk space and transfer time but no
-    /// real memory. The log is compacted, so new members need a snapshot. Passing 0 deletes and compacts the synthetic
-    /// data; the file shrinks only on defragmentation. Returns `false` if this member is not serving or has no leader.
+    /// Grows the cluster's database to `bytes` with synthetic data, which takes simulated disk space and transfer time
+    /// but no real memory. Also compacts the Raft log, so new members need a snapshot. Returns `false` if this member
+    /// is not serving or has no leader.
+    ///
+    /// Passing 0 removes the synthetic data. The database file then shrinks only on defragmentation.
     #[must_use]
     pub fn grow_database(&self, bytes: u64) -> bool {
         let grow = Op::Grow(i64::try_from(bytes).unwrap_or(i64::MAX));
@@ -100,8 +102,8 @@ impl Running {
         Some(self.server()?.with_member(StatusSnapshot::from_member))
     }
 
-    /// Returns the HTTP status that a GET of `path` would get now, without sending a request. Returns `None` if `port`
-    /// is not a metrics port, or if the response might have to wait, for example for a linearizable read.
+    /// Returns the HTTP status that a GET of `path` on `port` would return now, without simulating a request. Returns
+    /// `None` if `port` is not a metrics port, or if the answer is not immediate (for example, a linearizable read).
     #[must_use]
     pub fn status_at_once(&self, port: u16, path: &str) -> Option<u16> {
         let server = self.server()?;
@@ -134,8 +136,8 @@ struct SharedProcessState {
     /// Current contents of mounted ConfigMap and Secret files, by absolute path.
     files: Mutex<BTreeMap<String, Vec<u8>>>,
     first_files: BTreeMap<String, Vec<u8>>,
-    /// The server, once it serves clients. The reference is weak, so that the handle does not keep a killed host's
-    /// server alive.
+    /// The server, set once it serves clients. The reference is weak, so that killing the simulated host drops the
+    /// server even while a handle to the process exists.
     server: OnceLock<Weak<Server>>,
 }
 
@@ -321,7 +323,7 @@ impl Process {
         self.net.bind(self.host, port).await
     }
 
-    /// Whether the network is guaranteed to be free of faults for now, so that an open connection implies a live peer.
+    /// Whether the simulation has declared a period without faults. An open connection then means a live peer.
     pub(super) fn is_network_fault_free(&self) -> bool {
         self.net.is_at_rest()
     }

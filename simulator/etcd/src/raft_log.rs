@@ -1,6 +1,6 @@
 //! The in-memory Raft log: hard state, entries and the latest snapshot. [`super::disk`] handles durability.
 //!
-//! Invariants: entries are contiguous and start right after `compacted`.
+//! Invariants: entry indexes have no gaps, and start right after the last entry that compaction discarded.
 
 use raft::{
     Error, GetEntriesContext, RaftState, Storage, StorageError,
@@ -60,8 +60,8 @@ impl RaftLog {
         self.snapshot = snapshot;
     }
 
-    /// Stores a local snapshot and discards the entries that it covers, except the last `catch_up`. Entry 1 is always
-    /// discarded, as in `compactRaftLog` in etcd's `server.go`.
+    /// Stores `snapshot` and discards the log entries that it covers, but keeps the last `catch_up` of them for slow
+    /// followers. The entry at index 1 is never kept, as in `compactRaftLog` in etcd's `server.go`.
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
         let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
         self.snapshot = snapshot;

@@ -23,7 +23,7 @@ pub enum SandboxError {
     /// The command could not be re-executed inside the namespaces.
     #[error("failed to re-execute this command inside its namespaces: {source}")]
     Start { source: io::Error },
-    /// The supervisor has exited, so nothing would clean up after the run.
+    /// The parent process that supervises the sandbox has already exited, so nothing would clean up after the run.
     #[error("failed to start the sandbox: its supervisor process has exited")]
     Orphan,
 }

@@ -8,7 +8,7 @@ use std::{
 use simulator::net::Stream;
 use tokio::net::TcpStream;
 
-/// Connects from the sandbox's network namespace. A refused connection gets the same error text as in the kubelet.
+/// Opens a TCP connection for a probe. If the connection is refused, the error text matches the real kubelet's.
 pub(super) async fn connect(to: SocketAddr) -> io::Result<Stream> {
     let connected = TcpStream::connect(to).await;
     connected.map(Stream::new).map_err(|error| match error.kind() {

@@ -64,7 +64,7 @@ pub fn run(
 
 const MAX_TRACE_LINES: usize = 1_000_000;
 
-/// Starts a world in `sandbox`, which can hold only one at a time. Its etcd containers run `program`.
+/// Starts a simulated Kubernetes whose etcd containers run the real binary `program`. `sandbox` can hold only one.
 async fn start_world(
     sandbox: &NamespaceSandbox,
     program: &EtcdBinary,

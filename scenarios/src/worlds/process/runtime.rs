@@ -60,7 +60,7 @@ pub(super) struct Pod {
 
 struct StartedContainer {
     process: Process,
-    /// Host directory of each [`Volume::Files`], by mount path.
+    /// For each ConfigMap or Secret volume ([`Volume::Files`]): its mount path, mapped to its directory on the host.
     files: BTreeMap<String, PathBuf>,
 }
 
@@ -81,9 +81,9 @@ impl ObservationQueue {
 }
 
 impl ProcessRuntime {
-    /// Creates an empty runtime. Container output goes to `trace`, and `wake` is notified of each new observation.
+    /// Creates a runtime with no pods. Container output goes to `trace`. Exits and probe results notify `wake`.
     ///
-    /// Only one runtime may exist at a time. Call this inside the tokio runtime that is to run the probes.
+    /// Only one `ProcessRuntime` may exist at a time. Call this inside the tokio runtime that should run the probes.
     #[must_use]
     pub fn new(
         sandbox: &NamespaceSandbox,
@@ -289,8 +289,8 @@ impl Pod {
         self.containers.values().map(|it| &it.process).filter(|process| process.is_running())
     }
 
-    /// Creates a container's root filesystem. Returns its spec and the host directories of its ConfigMap and Secret
-    /// volumes.
+    /// Creates a container's root filesystem. Returns the container's spec, and a map from the mount path of each
+    /// ConfigMap or Secret volume to its directory on the host.
     fn prepare_container(
         &self,
         id: ContainerId,

@@ -1,6 +1,6 @@
-//! Sets up the inside of a run's private namespaces: a tmpfs, the pod network, DNS and resolver settings.
+//! Sets up the private Linux namespaces in which a scenario runs: a tmpfs, the pod network and DNS.
 //!
-//! Invariants: the holder of a [`NamespaceSandbox`] can mount, create interfaces and start pods without affecting the
+//! Invariants: code that holds a [`NamespaceSandbox`] can mount, create interfaces and start pods without affecting the
 //! host. All files under [`NamespaceSandbox::disk`] disappear when the run ends.
 
 use std::{
@@ -24,11 +24,11 @@ use super::{address::CLUSTER_DNS, dns::DnsServer, network, permission::SandboxEr
 
 pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 
-/// Mount point of the run's private tmpfs. A killed run could not remove a directory of its own, so an existing one is
-/// used: `/sys/bus` exists on every Linux system, and no run needs its contents.
+/// Mount point of the sandbox's private tmpfs. A temporary directory would be left behind if the run were killed, so
+/// the tmpfs covers `/sys/bus`, which exists on every Linux system and which no run needs.
 const TMPFS_MOUNT_POINT: &str = "/sys/bus";
 
-/// Proof that this process runs in its own namespaces. Only [`enter_sandbox`](super::enter_sandbox) creates one.
+/// A handle that proves this process runs in private Linux namespaces. See [`enter_sandbox`](super::enter_sandbox).
 #[derive(Debug)]
 pub struct NamespaceSandbox {
     disk: PathBuf,
@@ -50,7 +50,7 @@ impl NamespaceSandbox {
         set_up_sandbox().map(Some)
     }
 
-    /// Makes the sandbox's DNS server answer queries from `names`.
+    /// Sets the resolver that the sandbox's DNS server uses to answer queries.
     pub fn answer_with(&self, names: Arc<dyn Resolve>) {
         self.dns.set_resolver(names);
     }
@@ -62,7 +62,7 @@ impl NamespaceSandbox {
     }
 }
 
-/// Makes the kernel kill this process, PID 1 of its namespace, when the supervisor dies.
+/// Asks the kernel to kill this process when `supervisor`, its parent process outside the sandbox, dies.
 fn exit_with_supervisor(supervisor: u32) -> Result<(), SandboxError> {
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(|errno| {
         SandboxError::from_failed_step("set the parent-death signal", errno.into())

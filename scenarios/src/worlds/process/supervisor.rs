@@ -1,8 +1,8 @@
-//! Creates a run's private namespaces, re-executes the current command inside them, and forwards signals and the exit
-//! code.
+//! The supervisor: creates private Linux namespaces (the sandbox) and re-executes the current command inside them. It
+//! forwards signals to that command and passes on its exit code.
 //!
-//! Invariants: nothing in the sandbox outlives the supervisor. When it dies, the kernel kills PID 1 of the sandbox and
-//! with it every other process there.
+//! Invariants: nothing in the sandbox outlives the supervisor. When the supervisor dies, the kernel kills the sandbox's
+//! PID 1, which ends every other process in the sandbox.
 
 use std::{
     env, fs, io,
@@ -85,7 +85,7 @@ fn create_namespaces() -> Result<(), SandboxError> {
         })
 }
 
-/// Retries `attempt` while it fails with `EINVAL`, because a joined thread may still be exiting.
+/// Retries `attempt` for about 100 ms while it fails with `EINVAL`, which means that another thread is still exiting.
 #[expect(clippy::disallowed_methods, reason = "nothing is simulated yet")]
 fn retry_until_single_threaded(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
     for _ in 0..100 {
@@ -127,8 +127,8 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Forwards `signal` to the process `command` and starts the grace period. Sends `SIGKILL` instead if the process has
-/// no handler for `signal`, because PID 1 ignores unhandled signals.
+/// Sends `signal` to the process `command`, and sets an alarm for killing it after `KILL_DELAY_SECONDS`. If the process
+/// has no handler for `signal`, kills it immediately: as PID 1 of its namespace, it would ignore the signal.
 fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
     if !has_signal_handler(command, signal) {
         return kill(command, Signal::SIGKILL);
@@ -159,8 +159,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
         .spawn()
 }
 
-/// Converts `status` to a shell-style exit code: 128 plus the signal number for a killed process. The `forwarded`
-/// signal takes precedence over the `SIGKILL` that may have followed it.
+/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. If a signal
+/// was `forwarded` to the process, that signal is reported even if a later `SIGKILL` ended the process.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

@@ -1,6 +1,6 @@
 //! etcd's auth store: users, roles and permissions, following `server/auth` and `apply_auth.go`.
 //!
-//! Invariants: an auth change invalidates every request that was authenticated before it and is not yet applied.
+//! Invariants: a request is rejected if the auth store changes between authenticating the request and applying it.
 
 mod failure;
 mod ranges;
@@ -20,11 +20,11 @@ use ranges::covers_range;
 /// The name of the user and the role that have all permissions.
 const ROOT: &str = "root";
 
-/// The read permission type of `authpb`. Write is 1, and any greater value grants both read and write.
+/// The value of `READ` in etcd's `authpb.Permission.Type`. `WRITE` is 1, and higher values grant both.
 const PERMISSION_READ: i32 = 0;
 const PERMISSION_WRITE: i32 = 1;
 
-/// The user who sent a request and the auth revision at which it was authenticated. Revision 0 means unauthenticated.
+/// The sender of a request: its user name, and the auth store's revision when it was authenticated (0 if it was not).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct AuthInfo {
     #[prost(string, tag = "1")]

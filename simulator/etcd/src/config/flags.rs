@@ -1,6 +1,6 @@
 //! The names and types of etcd's flags in each version, and a parser that behaves like Go's `flag` package.
 //!
-//! Invariants: a flag that the version does not have fails with etcd's error.
+//! Invariants: a flag that the simulated etcd version does not know causes the same error as in real etcd.
 
 use std::collections::BTreeMap;
 

@@ -68,7 +68,7 @@ pub(super) struct Config {
     pub(super) compaction: Option<AutoCompaction>,
     /// Whether members compare hashes after each compaction (`CompactHashCheck`).
     pub(super) compares_hashes: bool,
-    /// `--compact-hash-check-time`: how often the leader looks for a new compaction to compare.
+    /// `--compact-hash-check-time`: how often the leader checks for a new compaction and compares the members' hashes.
     pub(super) compact_hash_check_interval: Duration,
     /// `--corrupt-check-time`: how often the leader compares its current hash with its peers.
     pub(super) corrupt_check_interval: Option<Duration>,
@@ -89,7 +89,7 @@ pub(super) struct Config {
     pub(super) peer_tls: Option<PeerTls>,
 }
 
-/// The exit code and output of an etcd that exits while reading its configuration.
+/// An invalid configuration, described by the exit code and output that etcd would produce for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Refused {
     pub(super) code: i32,

@@ -19,7 +19,7 @@ pub(crate) struct PeerTls {
 pub(crate) struct ServerTls {
     pub(crate) certificate: String,
     pub(crate) key: String,
-    /// The trusted CA file, if client certificates are required.
+    /// Path of the CA file that verifies client certificates. `None` if the port does not require client certificates.
     pub(crate) authorities: Option<String>,
 }
 

@@ -1,7 +1,7 @@
-//! Applies committed Raft entries to the state and Raft's configuration, and responds to their proposers.
+//! Applies committed Raft entries, both commands and membership changes, and answers the requests that proposed them.
 //!
-//! Invariants: each entry is applied once, in order. A membership change that is no longer valid returns an error and
-//! has no effect.
+//! Invariants: each entry is applied once, in order. A membership change that has become invalid since it was proposed
+//! has no effect, and its request gets an error.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl Member {
         self.replayed = None;
     }
 
-    /// Handles a new leader's empty entry, after which the leader may serve reads.
+    /// Handles the empty entry that a new leader commits first. Reads that waited for the new leader are sent again.
     fn on_first_commit_in_term(&mut self) {
         if self.is_leader() {
             self.decide_cluster_version();

@@ -1,8 +1,8 @@
-//! One etcd member as a synchronous state machine, without I/O. Its inputs are time, messages, link changes and
-//! requests; its outputs are [`Effects`].
+//! One etcd member as a synchronous state machine, without I/O. Its inputs are the time, Raft messages, client
+//! requests, and peers connecting or disconnecting. Its outputs are [`Effects`].
 //!
-//! Invariants: a request is answered at most once, with [`Failure::Stopped`] if the member stops first. A stopped
-//! member does nothing.
+//! Invariants: a request is answered at most once. When the member stops, pending requests fail with
+//! [`Failure::Stopped`], and the member does nothing more.
 
 mod apply;
 mod periodic;
@@ -47,11 +47,11 @@ pub(super) struct Member {
     raft: Consensus,
     state: ReplicatedState,
     applied: u64,
-    /// The commit index replayed from disk at startup. Cleared when the next entry is applied.
+    /// The commit index up to which the log was replayed at startup. Becomes `None` once a later entry is applied.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// Whether `Op::Grow` was applied since the last snapshot. Forces a snapshot, because the synthetic data that it
-    /// adds is not in the log.
+    /// Whether [`Op::Grow`] has added synthetic test data since the last snapshot. That data is not in the Raft log, so
+    /// this flag forces a new snapshot.
     has_grown: bool,
     allocated: i64,
     format: Option<Version>,
@@ -75,7 +75,7 @@ struct PeerLink {
     version: Version,
 }
 
-/// The last observed leader and term, and the time of the election.
+/// The leader and term that this member last saw, and when that leader was elected.
 #[derive(Clone, Copy, Debug, Default)]
 struct Leadership {
     leader: u64,
@@ -93,9 +93,9 @@ pub(super) struct Effects {
     pub(super) leader_changed: bool,
     /// Whether the store has a new revision.
     pub(super) revised: bool,
-    /// The duration of a disk sync that has just started. The `Server` must notify the member when it has elapsed.
+    /// Set when an fsync starts: how long it takes. After that time, the `Server` must notify the member.
     pub(super) sync: Option<Duration>,
-    /// Whether a write exceeded this member's quota while no NOSPACE alarm is active.
+    /// Whether the server must raise a NOSPACE alarm: a write has reached this member's quota, and no alarm is active.
     pub(super) full: bool,
     /// The reason why the process must exit, if any.
     pub(super) end: Option<End>,
@@ -112,7 +112,7 @@ pub(super) enum End {
         last: u64,
     },
     DiskFull,
-    /// The cluster version is a later minor release than this member's.
+    /// The cluster has moved to the given version, which is a later minor release than this member runs.
     LeftBehind(Version),
 }
 
@@ -131,7 +131,7 @@ pub(super) struct Beginning {
 }
 
 impl Member {
-    /// Starts a member whose state has been replayed up to its log's commit index.
+    /// Starts a member. The caller must already have applied the log's committed entries to `inputs.state`.
     pub(super) fn start(inputs: Beginning, now: Duration) -> Self {
         let Beginning { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
             inputs;
@@ -223,8 +223,8 @@ impl Member {
 
     /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
     ///
-    /// Until a restarted member reaches a quorum, the committed gauge is 0. The applied gauge is then the commit index
-    /// replayed from the log, which may be behind the database.
+    /// After a restart, and until the member reaches a quorum, the committed gauge is 0 and the applied gauge is the
+    /// commit index found in the log at startup. The database may be ahead of that index.
     pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)
@@ -244,13 +244,13 @@ impl Member {
         self.allocated
     }
 
-    /// Returns the hash of all keys at `revision`, or `None` unless the store was last compacted at `revision`.
+    /// Returns the hash of all keys at `revision` if the store was last compacted at exactly that revision.
     pub(super) fn hash_at_compaction(&self, revision: i64) -> Option<u32> {
         let store = &self.state.store;
         (store.compacted() == revision).then(|| store.hash(revision))
     }
 
-    /// Returns the compact revision and the key hash at `revision`, or `None` if `revision` is compacted or too new.
+    /// Returns (last compacted revision, hash of all keys at `revision`). `None` if the store does not have `revision`.
     pub(super) fn hash_at_revision(&self, revision: i64) -> Option<(i64, u32)> {
         let store = &self.state.store;
         let is_stored = (store.compacted()..=store.revision()).contains(&revision);
@@ -437,7 +437,7 @@ impl Member {
         }
     }
 
-    /// Returns the error for a timed-out request, guessing the cause as etcd does.
+    /// Returns the error for a request that began at `started` and timed out. Like etcd, it names the likely cause.
     pub(super) fn timeout_error(&self, started: Duration) -> Failure {
         let elected_at = self.leadership.elected_at;
         let lost_before = elected_at.saturating_sub(2 * self.config.election);
@@ -460,9 +460,9 @@ impl Member {
         }
     }
 
-    /// Returns a deterministic coin flip, for outcomes that depend on a race between goroutines in etcd.
-    pub(super) fn coin_flip(&self, what: u64) -> bool {
-        splitmix64(self.next_request ^ what) & 1 == 0
+    /// Decides which side wins where real etcd has a goroutine race. The result is pseudo-random but reproducible.
+    pub(super) fn coin_flip(&self, salt: u64) -> bool {
+        splitmix64(self.next_request ^ salt) & 1 == 0
     }
 
     fn take_request_id(&mut self) -> u64 {

@@ -39,7 +39,7 @@ impl Member {
         self.advance(now);
     }
 
-    /// Fast-forwards the election timer until `keep_ticks` remain, as etcd does at startup when there is no leader.
+    /// Advances the election timer to `keep_ticks` before it expires. etcd does so at startup to get a leader sooner.
     pub(crate) fn advance_election_timer(&mut self, keep_ticks: usize) {
         self.raft.skip_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }
@@ -48,8 +48,8 @@ impl Member {
         self.links.len()
     }
 
-    /// Returns a lease's remaining and granted TTL in seconds. Only the leader tracks expiry; other members return
-    /// `None`.
+    /// Returns the (remaining, granted) TTL of lease `id` in seconds. Returns `None` if the lease does not exist, or if
+    /// this member is not the leader: only the leader tracks expiry.
     pub(crate) fn lease_ttl(&self, id: i64, now: Duration) -> Option<(i64, i64)> {
         let granted = *self.state.leases.get(&id)?;
         let left = self.leases.deadlines.get(&id)?.saturating_sub(now);
@@ -79,8 +79,8 @@ impl Member {
         self.state.cluster_version.as_ref()?.parse().ok()
     }
 
-    /// Updates the database's storage version to match the cluster version. This runs periodically, so the storage
-    /// version changes some time after the cluster version.
+    /// Sets the database's storage version to the cluster version. This runs on a timer, so after the cluster version
+    /// changes, the storage version lags until the next run.
     fn update_storage_version(&mut self) {
         let format = self.cluster_version();
         let format =
@@ -91,7 +91,7 @@ impl Member {
         }
     }
 
-    /// Proposes the lowest member version as the cluster version. Lowers it only during a requested downgrade.
+    /// Proposes a new cluster version if needed: the lowest member version, or the target of a requested downgrade.
     pub(super) fn decide_cluster_version(&mut self) {
         let current = self.cluster_version();
         let target = self.state.downgrade.as_ref();

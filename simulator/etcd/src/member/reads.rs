@@ -26,8 +26,8 @@ struct PendingRead {
 }
 
 impl PendingReads {
-    /// Records the read indexes that the leader confirmed. Raft confirms in order, so each one also covers all earlier
-    /// reads.
+    /// Assigns the read indexes that the leader confirmed to the waiting reads. Raft confirms reads in order, so
+    /// confirming one read also confirms all earlier reads.
     pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied: u64) {
         for state in states {
             let Some(id) = read_id_from_context(&state.request_ctx) else {
@@ -82,7 +82,7 @@ impl Member {
         !self.reads.waiting.is_empty()
     }
 
-    /// Drops cancelled reads and resends ReadIndex requests that are overdue.
+    /// Resends each ReadIndex request that was not answered in time. Forgets reads whose caller has stopped waiting.
     pub(super) fn retry_overdue_reads(&mut self, now: Duration) {
         self.reads.waiting.retain(|_, read| !read.sender.is_closed());
         for (id, read) in &mut self.reads.waiting {
@@ -102,7 +102,7 @@ impl Member {
     }
 }
 
-/// Encodes the ReadIndex request context, which identifies a read across the whole cluster.
+/// Encodes the context of a ReadIndex request: the member ID plus the read ID, so that it is unique in the cluster.
 fn read_context(member: u64, id: u64) -> Vec<u8> {
     [member.to_be_bytes(), id.to_be_bytes()].concat()
 }

@@ -1,6 +1,6 @@
 //! Membership change requests, and the `--strict-reconfig-check` rules that etcd applies before proposing them.
 //!
-//! Invariants: checks use this member's own connections and member list. Only the leader can check a promotion.
+//! Invariants: a member checks a request against its own connections and member list. Promotions need the leader.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! Raft snapshots of the applied state: taken to compact the log, and installed to catch up with the leader.
+//! Takes Raft snapshots to compact the log, and installs the leader's snapshots to catch up.
 //!
-//! Invariants: a snapshot at an index holds the state after exactly that entry.
+//! Invariants: a snapshot with index N holds the state right after entry N was applied.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use super::Member;
 use crate::{command::StateDump, raft_log::index_and_term, state::ReplicatedState};
 
 impl Member {
-    /// Takes a snapshot if enough entries were applied since the last one, and prepares one for followers that lag
-    /// behind the log.
+    /// Takes a Raft snapshot and compacts the log if enough entries were applied since the last snapshot. Also prepares
+    /// a snapshot to send if a follower needs entries that were compacted.
     pub(super) fn snapshot_if_due(&mut self) {
         let since = self.applied.saturating_sub(self.snapshot_at);
         let first = self.snapshot_at == 0 && since > self.config.first_compaction;

@@ -1,10 +1,11 @@
 //! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
-//! A cluster is *quiet* while it exchanges only heartbeats, reads and writes. Its leader then sends only every fifth
-//! heartbeat, and none while the whole simulation is idle. To compensate, followers add half of the extra gap between
-//! heartbeats to their election timeout. They still notice immediately if the leader's process dies.
+//! A cluster is *quiet* while it exchanges only heartbeats, reads and writes. The leader of a quiet cluster sends only
+//! every fifth heartbeat. Followers compensate by extending their election timeout by half of the skipped time. While
+//! the simulation is *idle* (it has declared a period without faults), the leader sends no heartbeats at all. In both
+//! cases, followers notice immediately if the leader's process dies.
 //!
-//! Invariants: unless the process was frozen, Raft sees every tick, in order, before any later event.
+//! Invariants: due ticks are delivered in order, before any later event. Only a frozen process misses ticks.
 
 use std::time::Duration;
 
@@ -24,15 +25,15 @@ const IDLE_WAKE_TICKS: u64 = 50;
 pub(super) struct TickSchedule {
     heartbeat: Duration,
     last: Duration,
-    /// The number of ticks until the planned wake-up. If the member wakes later than that, its process was frozen.
+    /// Ticks left until the planned wake-up. If more ticks than this have elapsed, the process must have been frozen.
     planned: u64,
     count: u64,
-    /// The time of the last peer connection change, or of the last message that was not a heartbeat, read or write.
+    /// When the cluster was last unsettled: a peer connected or disconnected, or a non-routine Raft message was seen.
     busy_at: Duration,
     leader_seen_at: Duration,
-    /// Ticks up to this time do not count towards the election timeout.
+    /// Until this time, a follower's election timer is paused, to make up for heartbeats that the leader skips.
     grace_until: Duration,
-    /// Whether the whole simulation is idle.
+    /// Whether the simulation has declared a period without faults, in which members may skip all heartbeats.
     is_idle: bool,
 }
 
@@ -75,7 +76,7 @@ impl TickSchedule {
         every - self.count % every
     }
 
-    /// Consumes the next tick if it is due, and returns its time.
+    /// If the next tick is due at `now`, marks it as done and returns the time for which it was scheduled.
     fn take_due_tick(&mut self, now: Duration) -> Option<Duration> {
         let at = self.last + self.heartbeat;
         if at > now {
@@ -106,8 +107,8 @@ impl Member {
         }
     }
 
-    /// Sets whether the whole simulation is idle. When idling ends, the member acts as if it had just received a
-    /// heartbeat.
+    /// Sets whether the simulation is in a period without faults, in which heartbeats may be skipped. When that period
+    /// ends, the member restarts its election timer as if it had just received a heartbeat.
     pub(crate) fn set_world_idle(&mut self, is_idle: bool, now: Duration) {
         if std::mem::replace(&mut self.ticks.is_idle, is_idle) && !is_idle {
             self.ticks.skip_due_ticks(now);
@@ -117,8 +118,8 @@ impl Member {
         }
     }
 
-    /// Whether heartbeats can be skipped. The simulation must be idle. A leader also needs [`Self::is_quiet`], and any
-    /// other member needs a connection to the leader.
+    /// Whether this member may do without heartbeats entirely. This requires a declared period without faults.
+    /// A leader's cluster must also be stable ([`Self::is_quiet`]). A non-leader must be connected to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
             true => self.is_quiet(now),
@@ -127,7 +128,7 @@ impl Member {
         self.ticks.is_idle && is_connected()
     }
 
-    /// Returns the latest time at which the `Server` must call [`Self::pass_time`].
+    /// Plans the next wake-up and returns its time. The `Server` must call [`Self::pass_time`] no later than that.
     pub(crate) fn next_wake(&mut self) -> Duration {
         let ticks = self.ticks_until_next_event();
         self.ticks.planned = ticks;
@@ -162,7 +163,7 @@ impl Member {
         }
     }
 
-    /// Whether a tick at `at` advances Raft's election or heartbeat timer.
+    /// Whether to pass the tick at time `at` on to Raft. Ticks are withheld to make up for skipped heartbeats.
     pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
         (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
@@ -183,14 +184,14 @@ impl Member {
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
 
-    /// Whether all members are connected and have recently exchanged only heartbeats, reads and writes.
+    /// Whether all peers are connected, and the last two seconds saw only heartbeats, reads and writes.
     fn is_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
         all_linked && now.saturating_sub(self.ticks.busy_at) >= QUIET_PERIOD
     }
 
-    /// Removes heartbeats from `messages` if this member leads a stable cluster and the next heartbeat is not yet due.
+    /// Saves simulation work: in a stable cluster, keeps only one leader heartbeat per `QUIET_HEARTBEAT_INTERVAL`.
     pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine_traffic(message)) {
             self.ticks.mark_busy(now);
@@ -202,7 +203,7 @@ impl Member {
         }
     }
 
-    /// Records a received message. If the leader sent it and is skipping heartbeats, extends the election timeout.
+    /// Updates the timers for a received message. Extends the election timeout if the leader is skipping heartbeats.
     pub(super) fn record_received(&mut self, message: &Message, now: Duration) {
         if !is_routine_traffic(message) {
             self.ticks.mark_busy(now);
@@ -218,8 +219,8 @@ impl Member {
         self.ticks.grace_until = now + grace;
     }
 
-    /// Restarts the election timer if the disconnected leader was skipping heartbeats. A real leader skips none, so its
-    /// last heartbeat would have restarted the timer just before the disconnect.
+    /// Restarts the election timer if the leader was skipping heartbeats (a simulator optimization) when it
+    /// disconnected. Real etcd skips none, so a heartbeat would have restarted the timer just before the disconnect.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.ticks.grace_until > self.ticks.leader_seen_at {
             self.ticks.grace_until = now;
@@ -233,8 +234,8 @@ fn is_bare_heartbeat(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is normal traffic of a healthy cluster: a heartbeat, read or write. Skipping heartbeats does not
-/// delay such traffic.
+/// Whether `message` is normal traffic in a healthy cluster: a heartbeat, read or write. The leader may keep skipping
+/// heartbeats during such traffic, because doing so delays none of it.
 fn is_routine_traffic(message: &Message) -> bool {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgPropose, MsgReadIndex,

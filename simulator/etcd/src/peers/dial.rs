@@ -1,7 +1,7 @@
-//! Client side of the peer port: dials peers for their message streams and for single requests.
+//! Client side of the peer port: connects to peers to receive their Raft messages and to send single requests.
 //!
-//! Invariants: a peer is dialled at most every 100 ms, with a fresh DNS lookup each time; as in etcd, a silent stream
-//! stays open until TCP keepalive fails.
+//! Invariants: a peer is dialled at most once every 100 ms, with a fresh DNS lookup each time. As in etcd, a connection
+//! that delivers no data stays open until TCP keepalive fails.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -27,12 +27,12 @@ use crate::{
     version::Version,
 };
 
-/// How long to wait for a peer to dial this member, before this member opens its own connection to send messages.
+/// How long this member waits for a peer to dial in. After that, it sends its messages over a connection of its own.
 const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Idle time after which TCP keepalive closes a connection: 30 s until the first probe, then nine probes 15 s apart
-/// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp's 5 s timeout never
-/// applies: it is set in `Dial`, which `http.Transport` ignores when `DialContext` is set.
+/// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp also sets a 5 s
+/// timeout in its `Dial` function, but it has no effect: `http.Transport` uses `DialContext` instead.
 const TCP_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(165);
 /// Idle time after which a stream counts as stalled. A healthy stream sends keepalives more often.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
@@ -169,8 +169,8 @@ async fn receive_messages(
     }
 }
 
-/// Completes when a silent stream should be redialled: on TCP keepalive timeout, or when the peer dials this member.
-/// Redialling at once stands in for etcd's "pipeline" connection, over which a restarted peer sends meanwhile.
+/// Waits until a silent peer stream should be redialled: TCP keepalive times out, or the peer dials this member. A
+/// restarted peer in real etcd would use its "pipeline" connection meanwhile. The simulator redials early instead.
 async fn wait_until_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
@@ -199,15 +199,15 @@ fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Op
     }
 }
 
-/// Sends one request to `url` and returns the reply. As in etcd (`rafthttp.NewRoundTripper`), the reply has no timeout.
-/// Connecting times out after `dial`, because packets to an unassigned address are silently dropped.
+/// Sends one request to `url` and returns the reply. Only connecting is limited by `dial_timeout`, because an
+/// unassigned address never answers. As in etcd (`rafthttp.NewRoundTripper`), the reply has no timeout.
 pub(crate) async fn send_to_url(
     process: &Process,
     url: &Url,
     request: &PeerRequest,
-    dial: Duration,
+    dial_timeout: Duration,
 ) -> io::Result<PeerReply> {
-    let mut stream = timeout(dial, process.connect_to_peer(url)).await??;
+    let mut stream = timeout(dial_timeout, process.connect_to_peer(url)).await??;
     write_message(&mut stream, request).await?;
     read_message(&mut stream).await
 }

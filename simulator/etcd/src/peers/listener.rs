@@ -1,7 +1,7 @@
 //! Server side of the peer port: admits peers, answers their requests and streams Raft messages to them.
 //!
-//! Invariants: a removed member is notified of its removal; a member of another cluster can only query the member list
-//! and the version, which it needs in order to join.
+//! Invariants: a removed member that connects is told that it was removed. A caller with a different cluster ID can
+//! query only the member list and the version, which a joining member needs.
 
 use std::{io, sync::Arc, time::Duration};
 

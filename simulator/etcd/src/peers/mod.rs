@@ -1,10 +1,10 @@
 //! The peer transport, which carries Raft messages between members.
 //!
-//! A member dials each peer to receive that peer's messages. Its own messages go into a per-peer outbox, which is
-//! drained by the stream that the peer dialled.
+//! The receiver opens the connection: member A dials member B to get B's messages. B queues its messages for A in an
+//! outbox, and sends them over that connection.
 //!
-//! Invariants: a peer counts as connected exactly while the stream from it is up; messages to a peer without a stream
-//! are dropped.
+//! Invariants: a peer counts as connected exactly while the stream of its messages is open. Messages to a peer that has
+//! no open stream are dropped.
 
 mod dial;
 mod listener;
@@ -32,9 +32,9 @@ pub(super) struct Peers {
     own: u64,
     cluster: u64,
     process: Arc<Process>,
-    /// Peer URLs that are not in this member's log yet (etcd's `AddRemote`): those fetched when joining, and those of
-    /// peers that joined while this member was down. Without these URLs, this member could not receive entries from a
-    /// leader that it does not know yet.
+    /// Peer URLs, by member ID, that this member knows from outside its Raft log (etcd's `AddRemote`). They were
+    /// fetched when this member joined, or sent by a peer that joined while this member was down. They let this member
+    /// receive entries from a leader that is not in its member list yet.
     remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
@@ -45,9 +45,9 @@ pub(super) struct Peers {
 struct Peer {
     urls: Vec<String>,
     outbox: Option<mpsc::Sender<OutgoingMessage>>,
-    /// Proposals queued until the peer opens its stream. etcd sends these on a separate "pipeline" connection instead.
+    /// Proposals for this peer, held until it connects. Real etcd would send them on its "pipeline" connection.
     early: Vec<OutgoingMessage>,
-    /// The peer URLs to dial. Dropping the sender stops the dial task.
+    /// Tells the task that dials this peer which URLs to use. Dropping this channel sender stops that task.
     dial_urls: watch::Sender<Vec<Url>>,
     /// Notified when the peer opens its stream to this member.
     dial_in: Arc<Notify>,
@@ -162,7 +162,7 @@ impl Peers {
         self.sync_with_membership(server);
     }
 
-    /// Creates the outbox for a newly opened stream to `peer`. Returns `None` for an unknown peer.
+    /// Creates the queue of outgoing messages for `peer`, which has just connected. Returns `None` for an unknown peer.
     fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<OutgoingMessage>> {
         let mut table = self.table.lock();
         let (outbox, receiver) = mpsc::channel(OUTBOX_CAPACITY);
@@ -198,7 +198,7 @@ impl Peers {
         table.iter().filter_map(|(id, peer)| Some((*id, peer.connected?))).collect()
     }
 
-    /// Records a rejected cluster ID. Returns `true` if it differs from the previous one.
+    /// Remembers the foreign cluster ID of a rejected peer. Returns `true` if it differs from the last such ID.
     fn record_cluster_mismatch(&self, cluster: u64) -> bool {
         self.last_mismatch.lock().replace(cluster) != Some(cluster)
     }

@@ -29,9 +29,9 @@ pub(crate) enum RequestKind {
     LeaseTtl(i64),
     /// Asks the peer to receive a database snapshot and acknowledge each chunk.
     Snapshot,
-    /// Requests the peer's KV hash at this revision, which must be its compact revision.
+    /// Requests the peer's KV hash at the given revision. Succeeds only if the peer last compacted at that revision.
     Hash(i64),
-    /// Requests the peer's compact revision and its KV hash at this revision.
+    /// Requests the peer's KV hash at the given revision, together with the revision at which the peer last compacted.
     HashAtRevision(i64),
 }
 
@@ -45,7 +45,7 @@ pub(crate) enum PeerResponse {
     LeaseTtl(Option<(i64, i64)>),
     Hash(Option<u32>),
     HashAtRevision(Option<(i64, u32)>),
-    /// The request was understood and failed.
+    /// The peer accepted the request, but carrying it out failed with this error.
     Refused(Failure),
     /// The requester has a different cluster ID.
     OtherCluster,

@@ -22,14 +22,14 @@ use super::{
 };
 use crate::server::Server;
 
-/// Chunks sent per second. A snapshot smaller than one chunk is sent on the regular message stream.
+/// The rate at which snapshot chunks are sent. A snapshot smaller than one chunk is sent as an ordinary Raft message.
 const CHUNKS_PER_SECOND: u64 = 10;
 /// The receiver closes the connection after this long without data (`ConnReadTimeout` in etcd's `rafthttp`).
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which the kernel stops retransmitting unacknowledged TCP data.
 const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
-/// Starts sending a snapshot on a dedicated connection. Returns `false` if it is small enough for the regular stream.
+/// Starts sending a large snapshot on its own connection. Returns `false`, and sends nothing, if the snapshot is small.
 pub(crate) fn send_if_large(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();

@@ -75,7 +75,7 @@ impl GrpcApi {
         self.with_auth_state(|auth| auth.check_authenticated(&caller))
     }
 
-    /// Converts the error in `checked` to the gRPC status that the Maintenance service of this etcd release returns.
+    /// Converts an error in `checked` to a gRPC status. Some etcd releases give Maintenance auth errors code `Unknown`.
     pub(super) fn to_maintenance_status(&self, checked: Result<(), Failure>) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
@@ -95,7 +95,7 @@ impl GrpcApi {
         Ok(self.server.with_member(|member| read(&member.state().auth))?)
     }
 
-    /// Handles an Auth call that changes state and responds with only a header.
+    /// Serves an Auth call that changes the auth store. `op` builds the change, and `respond` the response.
     async fn auth_write<A, B>(
         &self,
         method: &'static str,
@@ -116,7 +116,7 @@ impl GrpcApi {
         serve_unary(request, change).await
     }
 
-    /// Handles a read-only Auth call: runs `read` on the auth state after a linearizable read.
+    /// Serves a read-only Auth call: waits until this member is up to date (ReadIndex), then calls `read`.
     async fn auth_read<T, U>(
         &self,
         method: &'static str,

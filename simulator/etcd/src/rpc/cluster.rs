@@ -91,7 +91,7 @@ impl PbClusterService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Records a rejected membership change in the trace, where it helps explain the operator's next action.
+    /// If `result` is an error, logs it to the simulation trace, to help explain what the operator does next.
     fn trace_rejection<T>(&self, verb: &str, result: Result<T, Failure>) -> Result<T, Failure> {
         result.inspect_err(|failure| {
             let process = self.server.process();

@@ -21,7 +21,7 @@ use crate::{
     version::Version,
 };
 
-/// Value of `DowngradeRequest.action` that only validates the target version. 1 enables the downgrade and 2 cancels it.
+/// The `VALIDATE` action of a `DowngradeRequest`, which only checks the target version. `ENABLE` is 1, `CANCEL` is 2.
 const DOWNGRADE_VALIDATE: i32 = 0;
 const DOWNGRADE_CANCEL: i32 = 2;
 
@@ -177,7 +177,7 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Counts a Maintenance call, and checks that this member may serve it and that the caller has the root role.
+    /// Starts a Maintenance call that needs the root role. Like [`Self::begin_call`], but also checks for that role.
     fn begin_root_call<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
         let credentials = self.begin_call(method, request)?;
         self.to_maintenance_status(self.require_root(&credentials))
@@ -220,7 +220,7 @@ fn status_response(member: &Member) -> PbStatusResponse {
     response
 }
 
-/// Formats an alarm like Go's protobuf text output, which omits zero fields.
+/// Formats an alarm like Go's protobuf text output: `between` separates the fields, and a member ID of 0 is omitted.
 fn format_alarm(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
     let kind = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
     match alarm.member_id {

@@ -1,8 +1,8 @@
-//! etcd's client gRPC services: routing, and the steps common to all calls (call counts, learner and `require-leader`
-//! checks, headers).
+//! Routes client calls to etcd's gRPC services. Also has the steps common to all calls: counting the call, checking for
+//! a learner and for `require-leader`, and building the response header.
 //!
-//! Invariants: every response header has the current cluster ID, member ID and term; unsupported calls fail with "not
-//! modelled".
+//! Invariants: every response header has the current cluster ID, member ID and term. A call that the simulator does not
+//! support fails with the message "not modelled".
 
 mod auth_service;
 mod cluster;
@@ -79,7 +79,8 @@ impl GrpcApi {
         }
     }
 
-    /// Counts a call and returns the caller's credentials. Fails on a learner, or if `require-leader` is not met.
+    /// Starts a gRPC call that only voters serve: counts it and returns the caller's credentials. Fails if this member
+    /// is a learner, or if the client set `require-leader` and there is no leader.
     fn begin_call<T>(
         &self,
         method: &'static str,
@@ -117,7 +118,7 @@ impl GrpcApi {
         self.server.with_member(|member| Some(response_header(member)))
     }
 
-    /// Returns a response header with the revision from `applied`, or with the current revision if that is `None`.
+    /// Returns a response header for a write. Its revision comes from `applied`, or from the store if that is `None`.
     fn header_for_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
         self.server.with_member(|member| {
             let revision = applied.map_or(member.state().store.revision(), |it| it.revision);

@@ -71,7 +71,7 @@ struct Watcher {
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
-    /// Whether the watcher got no event in this progress interval. `None` if it did not ask for progress notifications.
+    /// `Some(true)` if a progress notification is due: no event was sent this interval. `None` if none were requested.
     progress: Option<bool>,
 }
 
@@ -257,7 +257,7 @@ fn new_response(watch_id: i64) -> PbWatchResponse {
     PbWatchResponse { watch_id, ..PbWatchResponse::default() }
 }
 
-/// Formats a failure like a grpc-go status error.
+/// Formats `failure` as the `cancel_reason` of a watch response, which has the text of a grpc-go status error.
 fn cancel_reason(failure: &Failure) -> String {
     format!("rpc error: code = {:?} desc = {failure}", failure.code())
 }
