@@ -1,9 +1,9 @@
 //! Cluster DNS: records derived from Services and EndpointSlices, with propagation delay and caching.
 //!
-//! Invariants: records change in the same order as the objects. A name without a Service is not found.
+//! Invariants: records change in the same order as the objects. A name resolves only if its Service exists.
 //!
-//! Search lists are not modelled. Full names, `<service>.<namespace>.svc` and `<service>.<namespace>` resolve; a bare
-//! service name does not.
+//! DNS search lists are not modelled, so a bare service name does not resolve. Fully qualified names resolve, and so do
+//! `<service>.<namespace>.svc` and `<service>.<namespace>`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -75,7 +75,7 @@ impl Zone {
         change.is_for_resource(&SERVICES) || change.is_for_resource(&ENDPOINT_SLICES)
     }
 
-    /// Queues a change, which becomes visible to lookups at time `at`.
+    /// Records a Service or EndpointSlice change that happened at `now`. DNS lookups see the change from `at` onwards.
     pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
         self.table.apply_due_updates(now);
         self.table.queue(change, at, parse_service, parse_endpoint_slice);

@@ -29,7 +29,7 @@ pub struct Firewall {
     namespaces: BTreeMap<Key, Arc<Value>>,
     policies: BTreeMap<Key, Arc<Value>>,
     nodes: BTreeMap<IpAddr, String>,
-    /// Stand-in pods for simulated hosts that are not in the API server, by IP address. See [`Self::add_workload`].
+    /// Fake pods by IP address, so that policies can select hosts that are not pods. See [`Self::add_workload`].
     workloads: BTreeMap<IpAddr, Arc<Value>>,
 }
 

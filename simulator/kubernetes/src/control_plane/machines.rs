@@ -1,4 +1,4 @@
-//! Removes machines permanently, with their Node, containers and local volumes, and adds new ones.
+//! Simulates the permanent loss of a machine, with its Node, containers and local volumes, and its replacement.
 //!
 //! Invariants: a new machine never reuses the name or disks of an earlier one.
 

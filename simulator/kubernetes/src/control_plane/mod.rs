@@ -52,8 +52,8 @@ use crate::controllers::client::{ControllerClient, TraceEntry};
 pub use driver::{DriverSignals, SharedRuntime, log_source, run_control_plane};
 pub use topology::{ClusterTopology, VolumeTopology, node_affinity};
 
-/// The maximum number of passes over the controllers and kubelets in one call of `step`. Needing more means that
-/// controllers keep undoing each other's work.
+/// The maximum number of rounds in one `step`; a round runs every controller and kubelet once. Exceeding the limit
+/// causes a panic, because it means that controllers keep undoing each other's work.
 const MAX_ROUNDS_PER_STEP: usize = 1_000;
 
 /// The configuration of a simulated Kubernetes cluster.
@@ -67,9 +67,9 @@ pub struct Options {
     pub timings: Timings,
     /// The volume topology, and whether there is a control plane node.
     pub places: ClusterTopology,
-    /// Taints and clocks of the worker nodes.
+    /// The taints and clock skew of the worker nodes.
     pub workers: WorkerOptions,
-    /// The function with which the simulated cert-manager, if installed, signs certificates.
+    /// The function that the simulated cert-manager calls to sign a certificate.
     pub sign: SignFn,
 }
 
@@ -207,7 +207,7 @@ impl ControlPlane {
         self.kubelets.saved_log(run)
     }
 
-    /// Sets the power state of a node: on, off, or on with a kubelet that is down or does not refresh mounted files.
+    /// Turns a node on or off, or injects a kubelet fault: the kubelet is down, or stops refreshing mounted files.
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,
@@ -294,7 +294,7 @@ impl ControlPlane {
     }
 }
 
-/// Returns the pod address to which a connection to this Service IP and port is routed at `now`.
+/// Picks the pod address that kube-proxy would send a new connection to, for the Service at `ip` and `port`.
 #[must_use]
 pub fn backend(proxy: &Mutex<Proxy>, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
     proxy.lock().pick_endpoint(ip, port, now)

@@ -26,13 +26,13 @@ const CONTROL_PLANE_ROLE: &str = "node-role.kubernetes.io/control-plane";
 pub struct WorkerOptions {
     /// Whether worker nodes have the taint `dedicated=etcd:NoSchedule`.
     pub tainted: bool,
-    /// The maximum clock offset of a worker node. It affects the timestamps that the kubelet writes into pod status.
+    /// The maximum offset of a worker node's clock. The offset shows in the timestamps in pod statuses.
     pub clock_skew: SignedDuration,
 }
 
 impl WorkerOptions {
-    /// Returns the clock offset of the machine with join order `index`. The offsets cycle through 1, -1, 0, 0.5 and
-    /// -0.5 times `clock_skew`.
+    /// Returns the clock offset of a machine. `index` is the number of machines that joined before it. Successive
+    /// machines get 1, -1, 0, 0.5 and -0.5 times `clock_skew`, and then the pattern repeats.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
         const HALF_SKEW_MULTIPLIERS: [i32; 5] = [2, -2, 0, 1, -1];
         self.clock_skew * HALF_SKEW_MULTIPLIERS[index % HALF_SKEW_MULTIPLIERS.len()] / 2
@@ -172,8 +172,8 @@ fn healthy_conditions(now: Timestamp) -> Vec<Value> {
     conditions.into()
 }
 
-/// Returns a node's Lease. It is never renewed: the node controller learns of unreachable nodes directly, so an idle
-/// cluster makes no writes.
+/// Builds a node's heartbeat Lease. The Lease is never renewed, so that an idle cluster makes no writes. Instead, the
+/// simulator tells the node controller directly which nodes are unreachable.
 fn node_lease(name: &str, now: Timestamp) -> Value {
     let at = now.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string();
     json!({

@@ -1,7 +1,7 @@
 //! A simulated cert-manager that issues certificates from CA `Issuer`s.
 //!
-//! A certificate is issued if its Secret is missing, its spec has changed, or renewal is requested as by `cmctl renew`.
-//! As in real cert-manager, a change of the CA alone does not reissue it. ACME, approvals and expiry are not modelled.
+//! A certificate is issued if its Secret is missing, its spec has changed, or the user requests it as `cmctl renew`
+//! does. A new CA alone triggers no reissue, as in real cert-manager. ACME, approvals and expiry are not modelled.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The API client through which simulated controllers and kubelets read and write objects.
 //!
-//! Invariants: every write is traced once, with the component's name. An update carries the `resourceVersion` that was
-//! read, so it cannot overwrite a concurrent change.
+//! Invariants: every write adds one entry to the simulation trace, under the component's name. An update carries the
+//! `resourceVersion` that was read, so it cannot overwrite a concurrent change.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -37,7 +37,7 @@ pub struct ControllerClient<'a> {
 }
 
 impl<'a> ControllerClient<'a> {
-    /// Creates a client for the component `who`, which writes as the field manager `manager` at time `now`.
+    /// Creates a client for a reconcile at `now`. `who` is the component's name in traces, `manager` its field manager.
     pub fn new(
         api: &'a mut ApiServer,
         recorder: &'a mut EventRecorder,

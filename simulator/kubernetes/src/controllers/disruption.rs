@@ -131,8 +131,8 @@ fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, S
     Ok(scales.values().sum())
 }
 
-/// Returns the `disruptedPods` entries to keep: those that have not expired and whose pod is not terminating yet. Also
-/// returns a requeue for the time at which the first of them expires.
+/// Returns the entries of a PodDisruptionBudget's `disruptedPods` that are still valid, and a requeue for the earliest
+/// expiry among them. An entry is dropped once it expires or its pod is terminating or gone.
 fn pending_disruptions(
     budget: &Value,
     pods: &[Arc<Value>],

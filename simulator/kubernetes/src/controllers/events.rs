@@ -17,12 +17,12 @@ const TOKEN_REFILL_PER_SECOND: f64 = 1.0 / 300.0;
 /// An Event that repeats within this period increments the existing Event's count instead of creating a new one.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
-/// The set of Event fields that a component uses for counts and timestamps.
+/// Which of the two sets of Kubernetes Event fields a component uses to record when and how often an Event occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventStyle {
     /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.
     Counted,
-    /// Uses `eventTime` and `series`, as the scheduler does.
+    /// Uses the Event fields `eventTime` and `series`, as the scheduler does.
     Series,
 }
 

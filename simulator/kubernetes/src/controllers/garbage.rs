@@ -88,8 +88,8 @@ impl GarbageCollector {
         keys.filter_map(|key| find_by_key(api, key)).collect()
     }
 
-    /// Deletes `object` if it has no live owner, meaning one that exists and is not in foreground deletion. Otherwise,
-    /// only removes its references to the owners that are not live.
+    /// Deletes `object` if each of its owners is gone or is being deleted in the foreground. If another owner remains,
+    /// keeps `object` and only removes its references to such owners.
     fn delete_if_unowned(
         &self,
         cluster: &mut ControllerClient,
@@ -138,8 +138,8 @@ impl GarbageCollector {
         }
     }
 
-    /// Deletes the dependents of an object that is in foreground deletion. Removes the object's `foregroundDeletion`
-    /// finalizer once no dependent blocks its deletion.
+    /// Carries out the foreground deletion of `object`: deletes its dependents, and removes its `foregroundDeletion`
+    /// finalizer once no dependent with `blockOwnerDeletion` remains.
     fn delete_dependents(
         &self,
         cluster: &mut ControllerClient,
@@ -163,7 +163,7 @@ impl GarbageCollector {
         update_without_finalizer(cluster, resource, object, FOREGROUND_FINALIZER)
     }
 
-    /// Removes the object's owner reference from its dependents, then removes its `orphan` finalizer.
+    /// Detaches the dependents of `object` by removing their owner references, then removes its `orphan` finalizer.
     fn orphan_dependents(
         &self,
         cluster: &mut ControllerClient,
@@ -188,7 +188,7 @@ fn update_without_finalizer(
     cluster.update(resource, released).map(drop)
 }
 
-/// Returns a queue key that includes the resource, because owners and dependents can be of any kind.
+/// Returns a work queue key that also names the object's resource, because this controller handles every kind.
 fn key_with_resource(resource_id: &str, object: &Value) -> Key {
     Key::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }

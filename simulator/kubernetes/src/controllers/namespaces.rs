@@ -73,8 +73,8 @@ impl RemainingContent {
         self.objects.is_empty()
     }
 
-    /// Returns the namespace's conditions as (type, status, reason, message), with the order and text of
-    /// `status_condition_utils.go`.
+    /// Returns the conditions of a terminating namespace, as (type, status, reason, message). Their order and text
+    /// follow Kubernetes' `status_condition_utils.go`.
     fn conditions(&self) -> [(&'static str, bool, &'static str, String); 5] {
         let listed = |of: &BTreeMap<String, usize>, verb: &str| {
             let items = of.iter();

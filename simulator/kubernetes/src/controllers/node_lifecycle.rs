@@ -28,7 +28,7 @@ pub use crate::compat::controllers_node_lifecycle::*;
 const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";
 const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
-/// How long after a Node's deletion its pods are force-deleted.
+/// Delay between the deletion of a Node and the forced deletion of the pods that were on it.
 const ORPHANED_POD_DELETION_DELAY: SignedDuration = SignedDuration::from_secs(40);
 
 /// The conditions that the kubelet of a healthy node reports, as (type, status, reason, message).
@@ -102,8 +102,8 @@ impl Controller for NodeLifecycleController {
 }
 
 impl NodeLifecycleController {
-    /// Returns when a node whose heartbeats stopped at `since` is marked unreachable: at the first monitor tick after
-    /// the grace period.
+    /// Returns when to mark a node as unreachable, given that its heartbeats stopped at `since`. This is the first
+    /// periodic node check after the grace period has passed.
     fn unreachable_at(&self, since: Timestamp) -> Timestamp {
         let deadline = since + self.grace;
         let period = self.period.as_nanos().max(1);
@@ -174,7 +174,7 @@ fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> ApiRes
     Ok(())
 }
 
-/// Restores the node's healthy conditions. A real kubelet does this itself, but simulated kubelets send no heartbeats.
+/// Marks a recovered node as healthy. In Kubernetes the kubelet does this, but simulated kubelets send no heartbeats.
 fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
     if node.condition_is_true("Ready") || node.condition("Ready").is_none() {
         return Ok(());

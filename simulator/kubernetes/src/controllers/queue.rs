@@ -1,7 +1,7 @@
 //! The [`Controller`] trait, and the work queue that schedules reconciles and retries.
 //!
-//! Invariants: an object is queued at most once for a change and once for a requeue, each at its earliest time.
-//! Failures are retried after 5 ms, doubling up to 1000 s, as in client-go.
+//! Invariants: an object has at most two queue entries, one for changes and one for requeues. Queuing it again keeps
+//! the earlier time. A failed reconcile is retried after 5 ms, doubling up to 1000 s, as in client-go.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,7 @@ impl Requeue {
 pub struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
     changed: DelayQueue,
-    /// Keys queued for a retry or requeue. A key stays queued here even if a change causes an earlier reconcile.
+    /// Keys waiting for a retry or a timed requeue. An earlier reconcile caused by a change does not cancel the entry.
     again: DelayQueue,
     failures: BTreeMap<Key, u32>,
 }

@@ -1,5 +1,5 @@
-//! The ResourceQuota controller, which recomputes `status.used` when objects are deleted or pods finish. The API
-//! server's admission, not this controller, adds the usage of new objects.
+//! The ResourceQuota controller. It lowers `status.used` by recounting when objects are deleted or pods finish. Usage
+//! by new objects is added elsewhere, by the API server's quota admission.
 
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng, rngs::SmallRng};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
     pub least: SignedDuration,
-    /// The maximum delay, inclusive.
+    /// The upper bound of the random delay, inclusive.
     pub most: SignedDuration,
 }
 
@@ -49,7 +49,7 @@ pub struct Timings {
     pub container_start: Delay,
     /// Delay from the exit of a deleted pod's last container until the pod object is removed.
     pub teardown: Delay,
-    /// The kubelet's relist period. Container state changes are noticed at the next relist.
+    /// Interval at which the kubelet polls the runtime. It notices a container's state change only at the next poll.
     pub relist: SignedDuration,
     /// Interval at which the kubelet resyncs an unchanged pod, which refreshes mounted ConfigMaps and Secrets. Real
     /// kubelets use 60 s plus up to 50 % jitter.
@@ -99,8 +99,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Multiplies every latency by `factor`. Periods and timeouts stay the same, because they are configured values
-    /// that do not depend on load.
+    /// Returns these timings with every latency multiplied by `factor`, to simulate a cluster under load. Periods and
+    /// timeouts are settings that load does not affect, so they stay the same.
     #[must_use]
     pub fn slowed_by(mut self, factor: i32) -> Self {
         let reactions = [

@@ -1,5 +1,5 @@
-//! Records a warning event on Deployments, Jobs and ReplicaSets. The API server stores them but no simulated controller
-//! handles them, so the user would otherwise wait for pods in vain.
+//! Warns that Deployments, Jobs and ReplicaSets are not simulated, by recording an Event on each one. The API server
+//! accepts these objects, but no controller creates their pods.
 
 use super::{
     client::{ApiResult, ControllerClient},

@@ -22,15 +22,15 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns the back-off delay if a failure at time `failed` may not be retried yet at `now`. The result is the full
-    /// delay, not the time that remains.
+    /// Returns `Some` if it is too early at `now` to retry a failure that happened at `failed`. The value is the whole
+    /// back-off delay, not the time that remains.
     #[must_use]
     pub fn active_delay(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
         let entry = self.unexpired_entry(failed)?;
         (now.duration_since(failed) < entry.pause).then_some(entry.pause)
     }
 
-    /// Records a retry of the failure at time `failed`, which increases the next delay.
+    /// Records that a failure from the time `failed` is being retried at `now`. This lengthens the next back-off delay.
     pub fn record_retry(&mut self, failed: Timestamp, now: Timestamp) {
         let pause = self
             .unexpired_entry(failed)

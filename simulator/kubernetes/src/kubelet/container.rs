@@ -1,7 +1,7 @@
-//! Tracks one container of a pod across restarts: its actual state, reported state and probes.
+//! Tracks one container of a pod across restarts: its actual state, its reported state and its probes.
 //!
-//! Invariants: at most one run is active at a time. The reported state lags behind the actual state until the next
-//! relist.
+//! Invariants: at most one instance of the container runs at a time. The reported state lags behind the actual state
+//! until the kubelet next polls the container runtime.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -164,7 +164,7 @@ impl ContainerWorker {
         self.reported.restarts = self.restarts;
     }
 
-    /// Returns the last observed state, with `started` and `ready` set from the probe results.
+    /// Returns the container's status as the kubelet last saw it, with `started` and `ready` taken from the probes.
     pub(super) fn view(&self) -> ContainerView {
         let mut view = self.reported.clone();
         let running = match view.state {

@@ -1,7 +1,7 @@
 //! The update operation: optimistic concurrency, immutable metadata, `generation` and finalizer removal.
 //!
-//! Invariants: a no-op update creates no revision. A terminating object is removed with its last finalizer. Patches
-//! arrive here as complete objects.
+//! Invariants: an update that changes nothing creates no revision. Removing the last finalizer of a terminating object
+//! deletes the object. A patch is applied first, and reaches this module as a complete object.
 
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ const SERVER_OWNED_FIELDS: [&str; 7] = [
 ];
 
 impl ApiServer {
-    /// Replaces an object (`subresource` is empty) or its `status`. A `resourceVersion` in the object must be the
-    /// current one. Without one, the write is unconditional.
+    /// Replaces an object, or only its status if `subresource` is `status`. If `object` has a `resourceVersion`, that
+    /// must match the stored one. If it has none, the write is unconditional.
     ///
     /// # Errors
     ///
@@ -157,16 +157,16 @@ impl ApiServer {
         self.commit(writer, r, object)
     }
 
-    /// Whether storing `shown` (an object in its served version) would leave the stored object unchanged. Even an
-    /// unedited object can differ if it was stored under an earlier version of its CRD.
-    fn matches_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
-        self.store.get(&r.id, shown.namespace(), shown.name()).is_some_and(|stored| {
-            Arc::ptr_eq(stored, shown) || **stored == self.to_stored(r, (**shown).clone())
+    /// Whether writing `served`, an object as clients see it, back to storage would be a no-op. Even an unedited object
+    /// can differ from the stored one if it was stored under an earlier version of its CRD.
+    fn matches_stored(&self, r: &Resource, served: &Arc<Value>) -> bool {
+        self.store.get(&r.id, served.namespace(), served.name()).is_some_and(|stored| {
+            Arc::ptr_eq(stored, served) || **stored == self.to_stored(r, (**served).clone())
         })
     }
 }
 
-/// Whether `object` is terminating and no grace period, finalizer or rule of its kind (`is_held`) delays removal.
+/// Whether a terminating `object` can leave storage: no grace period, finalizer or kind-specific rule holds it.
 pub(crate) fn can_be_removed(r: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
@@ -196,8 +196,8 @@ fn check_preconditions(
     Ok(())
 }
 
-/// Fails with a conflict if `object` has a UID that differs from `stored`. `stored` is the UID of the stored object, or
-/// empty if there is no such object.
+/// Checks the UID precondition of a write: fails with a conflict if `object` has a UID other than `stored`. `stored` is
+/// the UID of the existing object, or empty if none exists.
 pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored {
@@ -246,8 +246,8 @@ fn restore_server_metadata(object: &mut Value, live: &Value) {
     }
 }
 
-/// Replaces the metadata of `object` with that of `live`, but keeps `managedFields`. A status update of a custom
-/// resource cannot change metadata, but the server still records which fields its manager owns.
+/// Undoes all metadata changes in `object` by copying from the stored object `live`, except for `managedFields`. Used
+/// for status updates of custom resources, which cannot change metadata but still record field ownership.
 fn restore_all_metadata(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();

@@ -1,8 +1,8 @@
 //! Models the size of the watch cache, which determines the oldest revision that a watch can start from.
 //!
-//! The cache holds at least the last 100 changes of a resource. It grows only if changes arrive too fast for a
-//! disconnected client to resume (`resizeCacheLocked` in apiserver's `watch_cache.go`). The store keeps the changes
-//! themselves.
+//! The cache holds at least the last 100 changes of each resource. It grows when changes arrive so fast that a briefly
+//! disconnected client could not resume (`resizeCacheLocked` in apiserver's `watch_cache.go`). This module tracks only
+//! the revision numbers; the changes themselves are in the store.
 
 use std::collections::VecDeque;
 
@@ -12,10 +12,10 @@ use jiff::{SignedDuration, Timestamp};
 const MIN_CAPACITY: usize = 100;
 const MAX_CAPACITY: usize = 100 * 1024;
 
-/// A full watch cache doubles its capacity if its oldest change is more recent than this period.
+/// A full watch cache doubles its capacity if the changes that it holds cover less than this much time.
 const CHANGE_FRESHNESS_PERIOD: SignedDuration = SignedDuration::from_secs(75);
 
-/// The revisions in the watch cache of one resource, oldest first.
+/// The range of revisions that one resource's watch cache currently holds.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchCacheWindow {
     capacity: usize,

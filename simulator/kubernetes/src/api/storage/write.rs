@@ -35,7 +35,7 @@ pub(crate) struct WriteContext<'a> {
     pub(crate) size: usize,
     /// Paths of the fields that appear more than once in the request body.
     pub(crate) duplicates: Vec<String>,
-    /// Whether `managedFields` is already up to date, as after a server-side apply or a write to `scale`.
+    /// Whether the caller has already updated `managedFields`, as server-side apply and writes to `scale` do.
     pub(crate) tracked: bool,
     /// Whether the written object is the result of a patch.
     pub(crate) patches: bool,
@@ -56,7 +56,7 @@ impl<'a> WriteContext<'a> {
     }
 }
 
-/// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds have their own limits.
+/// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds are not checked here.
 pub(crate) fn check_size(writer: &WriteContext, r: &Resource, object: &Value) -> ApiResult<()> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
     let measured = writer.size >= SIZE_CHECK_MIN_BYTES && !is_built_in(r);

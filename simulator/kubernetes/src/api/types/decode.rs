@@ -18,11 +18,11 @@ pub(crate) struct DecodeError(String);
 
 type DecodeResult = Result<(), DecodeError>;
 
-/// Decodes `value` in place. Removes unknown fields and returns their paths.
-pub(crate) fn decode(value: &mut Value, of: &GoType) -> Result<Vec<String>, DecodeError> {
+/// Normalizes JSON in place, as decoding it into `go_type` would. Returns the paths of the dropped unknown fields.
+pub(crate) fn decode(value: &mut Value, go_type: &GoType) -> Result<Vec<String>, DecodeError> {
     let mut decoder =
         Decoder { types: TypeTable::built_in(), holder: "", path: Vec::new(), unknown: Vec::new() };
-    decoder.decode_value(value, of)?;
+    decoder.decode_value(value, go_type)?;
     Ok(decoder.unknown)
 }
 
@@ -39,7 +39,7 @@ enum PathSegment {
 }
 
 impl PathSegment {
-    /// Returns the field name, or `None` for a map key or list index, which Go's error messages omit.
+    /// Returns the struct field's name, or `None` for a map key or list index: Go's error messages leave those out.
     fn field_name(&self) -> Option<&str> {
         match self {
             Self::Field(name) => Some(name),
@@ -159,8 +159,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `finest` billionths. Kubernetes
-    /// rounds the quantities in resource lists to thousandths (`SetDefaults_ResourceList`).
+    /// Rewrites the quantity `value` in canonical form. `finest` is the precision to round up to, in units of 10^-9.
+    /// Kubernetes rounds the quantities in resource lists to thousandths (`SetDefaults_ResourceList`).
     fn decode_quantity(&self, value: &mut Value, finest: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
@@ -223,7 +223,7 @@ fn decode_time(value: &mut Value) -> DecodeResult {
     Ok(())
 }
 
-/// Builds Go's `time.Parse` error: the substring `part` of `text` does not match the element `expected` of `layout`.
+/// Builds the error of Go's `time.Parse` for `text`. `part` is the text that failed to match `expected` in `layout`.
 fn time_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
     let why = format!("cannot parse {part:?} as {expected:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))
@@ -256,7 +256,7 @@ fn zero_value(of: &GoType) -> Value {
     }
 }
 
-/// Whether Go's `omitempty` drops `value`: an empty list or map in an optional field, or zero in a non-pointer field.
+/// Whether Go's `omitempty` drops `value`. It drops empty optional lists and maps, and zeros in non-pointer fields.
 fn is_omitted(field: &GoField, value: &Value) -> bool {
     match (&field.of, value) {
         (GoType::List(_), Value::Array(items)) => items.is_empty() && !field.required,

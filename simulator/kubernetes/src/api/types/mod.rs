@@ -1,6 +1,6 @@
-//! The Go types of the built-in kinds, in the detail needed to decode JSON and to mimic `omitempty`.
+//! Describes the Go types of Kubernetes' built-in kinds, so that JSON can be decoded as in Go, including `omitempty`.
 //!
-//! The table is built once per process from the recorded OpenAPI definitions and never changes.
+//! The descriptions are built once per process from OpenAPI definitions recorded from a real API server.
 
 pub(super) mod decode;
 
@@ -41,7 +41,7 @@ pub(super) enum GoType {
 pub(super) struct GoStruct {
     /// The Go name, for example `PodSpec`.
     pub(super) name: String,
-    /// The Go package's version, for example `v1`.
+    /// The last segment of the Go package path, which is the API version, for example `v1`.
     package: String,
     pub(super) fields: BTreeMap<String, GoField>,
 }
@@ -49,9 +49,9 @@ pub(super) struct GoStruct {
 #[derive(Debug)]
 pub(super) struct GoField {
     pub(super) of: GoType,
-    /// Whether the field is kept when it is an empty list or map.
+    /// Whether the schema requires the field. An empty list or map is dropped unless its field is required.
     pub(super) required: bool,
-    /// Whether the field is kept when it is `0`, `""` or `false`.
+    /// Whether a zero value (`0`, `""` or `false`) of this field is kept. If not, it is dropped as by `omitempty`.
     pub(super) keeps_zero: bool,
 }
 

@@ -1,6 +1,6 @@
 //! The `pods/binding` subresource, which assigns a pod to a node.
 //!
-//! Invariants: a pod is bound only once, and no field manager owns the `spec.nodeName` that a binding sets.
+//! Invariants: a pod is bound only once. Binding sets `spec.nodeName` without recording it in `managedFields`.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};

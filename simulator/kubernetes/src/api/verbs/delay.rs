@@ -11,12 +11,12 @@ use crate::api::{
     wire::{query::Query, response::Request},
 };
 
-/// How long a read waits for the store to reach its `resourceVersion`.
+/// How long a read that asks for a future `resourceVersion` waits for the store to reach that version.
 const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 impl ApiServer {
-    /// Returns the time until which a request received at `arrived` must wait, or `None` if it can be handled now. A
-    /// change to the store may end the wait earlier.
+    /// Returns until when the server must hold `request`, which came in at `arrived`, or `None` to handle it now. The
+    /// caller should ask again when the store changes, because a change can end the wait early.
     pub fn waits(
         &mut self,
         arrived: Timestamp,

@@ -86,7 +86,7 @@ impl ApiServer {
 struct ParsedDeleteOptions {
     options: DeleteOptions,
     dry_run: bool,
-    /// Whether to respond with `202 Accepted` if the object is not removed immediately.
+    /// Whether a deletion that is still pending gets the status `202 Accepted` instead of `200 OK`.
     accepted_only: bool,
 }
 

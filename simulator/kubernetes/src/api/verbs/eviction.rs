@@ -1,7 +1,7 @@
 //! The `pods/eviction` subresource: a delete that respects PodDisruptionBudgets.
 //!
-//! Invariants: a pod covered by a budget is evicted only if the budget allows it. The pod stays in the budget's
-//! `disruptedPods` until the disruption controller observes its deletion.
+//! Invariants: a pod covered by a budget is evicted only if the budget allows it. An evicted pod is listed in the
+//! budget's `status.disruptedPods` until the disruption controller sees that the pod is being deleted.
 
 use std::sync::Arc;
 
@@ -119,8 +119,8 @@ fn is_ready(pod: &Value) -> bool {
     pod.items("/status/conditions").iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
-/// Whether an unready pod can be evicted without consuming the budget: the policy is `AlwaysAllow`, or enough pods are
-/// healthy.
+/// Whether the PodDisruptionBudget lets an unready pod be evicted without counting it as a disruption. True if
+/// `unhealthyPodEvictionPolicy` is `AlwaysAllow`, or if enough other pods are healthy.
 fn can_evict_unready_pod(budget: &Value) -> bool {
     let status = &budget["status"];
     let healthy = status["currentHealthy"].as_i64().unwrap_or(0);

@@ -1,5 +1,5 @@
-//! Request routing and handlers, with one module per verb and per subresource that has its own logic. `storage`
-//! performs the writes.
+//! Routes API requests and handles them. Each verb and each special subresource has a module here. The actual writes
+//! happen in the `storage` module.
 
 mod binding;
 mod delay;

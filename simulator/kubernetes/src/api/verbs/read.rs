@@ -150,7 +150,7 @@ impl ApiServer {
     }
 }
 
-/// Converts an "invalid resource version" error to the 500 that `get` and `watch` return. `list` returns a 400.
+/// Turns the 400 error for an invalid `resourceVersion` into a 500, as kube-apiserver does for `get` and `watch`.
 fn into_internal_error(error: ApiError) -> ApiError {
     let why = error.message.trim_start_matches("invalid resource version: ");
     ApiError::new(500, "", why)

@@ -77,8 +77,8 @@ impl<'a> ApiCall<'a> {
         client_name(self.request)
     }
 
-    /// Rejects a `fieldManager` that is too long or has control characters. `options` is the kind to name in the error,
-    /// such as `CreateOptions`.
+    /// Rejects a `fieldManager` parameter that is too long or has control characters. The error names `options` as the
+    /// invalid kind, for example `CreateOptions`.
     fn check_field_manager(&self, options: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
@@ -237,8 +237,8 @@ impl ApiServer {
     }
 }
 
-/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` for a patch, a body that is not
-/// protobuf, or one that cannot be decoded. The handler reports decoding errors later, when it knows the expected kind.
+/// Returns a copy of `request` with its protobuf body converted to JSON, or `None` if the request is a patch or has no
+/// valid protobuf body. An invalid body is reported later by the handler, whose error names the expected kind.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE);
     let is_protobuf = content_type
@@ -289,7 +289,7 @@ fn path_prefix(path: &str) -> String {
 }
 
 impl Target {
-    /// Returns the namespace in the path, or an empty string if there is none.
+    /// Returns the namespace from the request's URL, or an empty string if the URL has none.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or_default()
     }

@@ -65,8 +65,8 @@ impl ApiServer {
         Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
     }
 
-    /// Writes the `scale` subresource of `live` and returns the updated object. `given` is a patch of type `kind`, or a
-    /// complete `Scale` if `kind` is `None`.
+    /// Applies a write to the `scale` subresource of the stored object `live`, and returns the updated object. `given`
+    /// is the request body: a patch of type `kind`, or a complete `Scale` if `kind` is `None`.
     fn write_scale(
         &mut self,
         call: &ApiCall,
@@ -128,11 +128,11 @@ fn body_has_type_meta(call: &ApiCall) -> bool {
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
 
-/// Returns the `Scale`, including `managedFields`, after a server-side apply.
+/// Performs a server-side apply of `applied` to the `current` `Scale`. Returns the new `Scale` with `managedFields`.
 fn apply_scale(
     call: &ApiCall,
     target: &Target,
-    owned: &Value,
+    current: &Value,
     applied: &Value,
     manager: &Manager,
     shape: &TypeSchema,
@@ -141,14 +141,14 @@ fn apply_scale(
     let scale = scale_resource(&target.r);
     check_kind_matches(&scale, applied)?;
     let writable = is_built_in(&target.r);
-    if !writable && owned["metadata"].get("managedFields").is_none() {
+    if !writable && current["metadata"].get("managedFields").is_none() {
         let what = "create manager for existing fields: failed to convert live object";
         return Err(conversion_error(what, &scale, ("", "")));
     }
     let (placed, misplaced) = match_apply_name_to_url(target, applied.clone())?;
     let force = call.query.is_enabled("force");
-    let written = patching::server_side_apply(Some(owned), &placed, manager, force, shape)?;
-    let same = misplaced.is_none() && written["spec"] == owned["spec"];
+    let written = patching::server_side_apply(Some(current), &placed, manager, force, shape)?;
+    let same = misplaced.is_none() && written["spec"] == current["spec"];
     if !writable && !same {
         let named = (applied.namespace(), applied.name());
         return Err(conversion_error("convert new object", &scale, named));
@@ -156,8 +156,8 @@ fn apply_scale(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Returns the 500 error with which kube-apiserver (up to 1.34) rejects a server-side apply to a custom resource's
-/// `scale`. It accepts the apply only if the replica count is unchanged and already has a field manager.
+/// Builds the 500 error that kube-apiserver (up to 1.34) returns for a server-side apply to a custom resource's
+/// `scale`. Such an apply succeeds only if it leaves the replica count unchanged and that count has a field manager.
 fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
     let version = scale.api_version();
     let message = format!(
@@ -166,7 +166,7 @@ fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str
     ApiError::new(500, "", message)
 }
 
-/// Returns `r` with the group, version and kind of `autoscaling/v1` `Scale`.
+/// Returns a copy of `r` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
 fn scale_resource(r: &Resource) -> Resource {
     let (group, version) = ("autoscaling".into(), "v1".into());
     Resource { kind: "Scale".into(), group, version, ..r.clone() }

@@ -1,8 +1,8 @@
-//! The state machine of a watch: initial events, changes, bookmarks and timeout. The caller polls it when the store
-//! changes or at the time that it returns.
+//! The state machine of a watch: initial events, changes, bookmarks and timeout. The caller polls the watch whenever
+//! the store changes, and at the time that the last poll asked for.
 //!
 //! Invariants: every change that matches the selector is delivered once and in order, or the watch ends with `410
-//! Expired`. An object that starts to match is sent as `ADDED`, and one that stops matching as `DELETED`.
+//! Expired`. An object is sent as `ADDED` when it starts to match the selector, and as `DELETED` when it stops.
 
 use std::sync::Arc;
 
@@ -38,8 +38,8 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: WatchStart,
     pub(crate) cursor: u64,
-    /// The revision at which the watch started or sent its initial events. Periodic bookmarks are sent only once
-    /// `cursor` is past it.
+    /// The last revision that the client is assumed to know: where the watch started or its initial events ended.
+    /// Periodic bookmarks are skipped until the watch has moved past this revision.
     pub(crate) known: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
@@ -48,18 +48,18 @@ pub struct Watch {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WatchStart {
-    /// No initial events: the watch sends only the changes after its cursor.
+    /// The watch skips the existing objects and sends only the changes after its starting revision.
     Changes,
     /// The watch first sends an `ADDED` event for every existing object, then an `initial-events-end` bookmark.
     State,
-    /// The watch has already started.
+    /// The initial events, if any, have already been sent.
     Done,
 }
 
 /// The events that one poll of a watch produced, and the time of the next poll.
 #[derive(Debug, Default)]
 pub struct WatchOutput {
-    /// The encoded events to send, in order.
+    /// The watch events to send, in order, each encoded as one line of JSON.
     pub lines: Vec<Bytes>,
     /// The time to poll again even if nothing changes, or `None` if the watch has ended.
     pub next: Option<Timestamp>,
@@ -136,7 +136,7 @@ impl Watch {
         self.cursor = self.cursor.max(api.store.revision());
     }
 
-    /// Ends the watch with `410 Expired`, because the changes after its cursor are no longer available.
+    /// Ends the watch with `410 Expired`, because it needs changes older than `since`, the oldest available revision.
     fn expire(&mut self, since: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({since})", self.cursor);
         lines.push(encode_error_event(&ApiError::expired(why)));

@@ -26,7 +26,7 @@ use crate::{
     object::Meta,
 };
 
-/// The Go type into which kube-apiserver first decodes every body, as printed in its errors.
+/// The name of the Go type that kube-apiserver uses to read a body's `kind`. Its parse errors quote this name.
 const GO_TYPE_META_STRUCT: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
 
 const SUPPORTED_MEDIA_TYPES: &str =
@@ -174,7 +174,7 @@ impl ApiServer {
         Ok((writer, object))
     }
 
-    /// Parses the body of a pod's `Binding` or `Eviction`, as named by `kind`. Its name must match the pod in the path.
+    /// Parses the body of a pod's `Binding` or `Eviction` request, and checks that it names the same pod as the URL.
     pub(super) fn read_subresource_body<'c>(
         &self,
         call: &'c ApiCall,
@@ -316,8 +316,8 @@ pub(crate) fn match_name_to_url(target: &Target, mut object: Value) -> ApiResult
     Ok(object)
 }
 
-/// Checks a server-side apply body against the request path, copying a missing name or namespace from the path. A
-/// mismatch is returned inside `Ok`, so that the caller can report field conflicts first.
+/// Checks that the name and namespace in a server-side apply body match the URL, and fills them in if missing. Returns
+/// the body and any mismatch error. The caller reports that error only after any field manager conflicts.
 pub(crate) fn match_apply_name_to_url(
     target: &Target,
     mut applied: Value,
@@ -332,7 +332,7 @@ pub(crate) fn match_apply_name_to_url(
     }
 }
 
-/// Prefixes a server-side apply type error with the namespace and name given in the request body.
+/// Adds the object's namespace and name to an internal (500) error from server-side apply. Leaves others unchanged.
 fn prefix_error_with_name(
     r: &Resource,
     (namespace, name): (&str, &str),
@@ -348,8 +348,8 @@ fn prefix_error_with_name(
     ApiError::new(500, "", message)
 }
 
-/// Removes from `applied` the fields that the endpoint cannot write. The `status` subresource writes only `status` and
-/// metadata. The main resource cannot write `status` if `r` has that subresource.
+/// Strips the fields that a server-side apply to `subresource` may not write. An apply to `status` keeps only the
+/// status and metadata. Any other apply loses its `status`, provided that `r` has a status subresource.
 fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {

@@ -1,6 +1,6 @@
 //! The `/openapi/v2` document, as JSON and in the protobuf form that `kubectl` requests (gnostic's `OpenAPIv2.proto`).
 //!
-//! It contains the v3 schemas converted to v2. `paths` is empty, because clients only look up kinds in it.
+//! Its schemas are converted from OpenAPI v3. Its `paths` section is empty, because clients read only the schemas.
 
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -10,8 +10,8 @@ use super::response::Reply;
 use crate::api::ApiServer;
 
 const PROTOBUF_MEDIA_TYPE: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
-/// The deprecated protobuf media type that clients still request. Its `@` is not valid in a media type, so responses
-/// use `PROTOBUF_MEDIA_TYPE` instead.
+/// The old media type of the protobuf OpenAPI v2 document. Clients still request it, but it is invalid because of the
+/// `@`, so responses are labelled with `PROTOBUF_MEDIA_TYPE`.
 const DEPRECATED_PROTOBUF_MEDIA_TYPE: &str =
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 

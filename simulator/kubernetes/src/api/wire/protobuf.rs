@@ -144,7 +144,7 @@ fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> 
     Some((number.parse().ok()?, field))
 }
 
-/// Returns the message definition of a kind, such as `core.v1.ConfigMap` or `rbac.v1.Role`.
+/// Returns the protobuf message definition for an `apiVersion` and `kind`, or `None` if the kind is unknown.
 fn message_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();
@@ -196,7 +196,7 @@ fn decode_message(
     Ok(object)
 }
 
-/// Whether field `name` of a message such as `core.v1.Probe` is a Go pointer, so that zero differs from unset.
+/// Whether the protobuf `message` keeps a zero value in its field `name`. True for Go pointers and unknown fields.
 pub(crate) fn keeps_zero(message: &str, name: &str) -> bool {
     let field = MESSAGES.get(message).and_then(|message| find_field(message, name));
     field.is_none_or(|field| field.keeps_zero)

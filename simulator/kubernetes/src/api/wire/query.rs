@@ -64,7 +64,7 @@ impl Query {
         self.get("resourceVersion").map(parse).transpose()
     }
 
-    /// Whether the request has `dryRun=All`. `options` is the kind to name in errors, such as `CreateOptions`.
+    /// Whether the request has `dryRun=All`. Other values fail with an error about `options`, such as `CreateOptions`.
     pub(crate) fn is_dry_run(&self, options: &str) -> ApiResult<bool> {
         match self.get("dryRun") {
             None => Ok(false),

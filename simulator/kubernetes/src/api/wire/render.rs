@@ -1,5 +1,5 @@
-//! Serializes objects, lists and watch events in the format that a client requested, without modifying or cloning the
-//! objects.
+//! Serializes objects, lists and watch events as the client requested: in full, as metadata only, or as a table. The
+//! stored objects are not modified.
 
 use bytes::Bytes;
 use jiff::Timestamp;

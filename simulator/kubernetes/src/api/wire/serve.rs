@@ -34,8 +34,8 @@ struct HttpServer {
     trace: Trace,
 }
 
-/// Serves the API on `listener` for as long as it is polled. All connections run inside this future, so they end with
-/// the task (and the simulated host) that runs it.
+/// Serves the Kubernetes API on `listener` until the future is dropped. Connections are not spawned as separate tasks,
+/// so they all close when the simulated host that runs the server stops.
 pub async fn serve(
     api: Arc<Mutex<ApiServer>>,
     mut listener: Box<dyn Listener>,

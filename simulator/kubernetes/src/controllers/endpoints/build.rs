@@ -72,7 +72,7 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
     vec![subset]
 }
 
-/// Adds the pod's `targetRef` and `nodeName` to `endpoint`, and its `hostname` if its `subdomain` names `service`.
+/// Adds `targetRef` and `nodeName` to a pod's `endpoint`. Adds `hostname` too if `service` is the pod's subdomain.
 fn with_pod_fields(mut endpoint: Value, service: &Value, pod: &Value) -> Value {
     endpoint["targetRef"] =
         json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()});

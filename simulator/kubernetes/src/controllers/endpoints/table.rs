@@ -1,4 +1,4 @@
-//! A table of Services and EndpointSlices that applies changes after a delay. Cluster DNS and kube-proxy each have one.
+//! A copy of the cluster's Services and EndpointSlices that lags behind the API server. Used by DNS and kube-proxy.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -38,8 +38,8 @@ fn matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Returns the required anti-affinity terms that keep `pod` apart from an already scheduled pod, whichever of the two
-/// declares them. Each term is paired with the scheduled pod's node, whose topology domain `pod` must avoid.
+/// Returns the required anti-affinity terms that forbid placing `pod` near a pod in `placed`, whether `pod` or the
+/// placed pod declares them. Each term is paired with the placed pod's node, whose topology domain is off limits.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PlacedPod],
@@ -55,7 +55,7 @@ pub(super) fn anti_affinity_conflicts<'a>(
     placed.iter().flat_map(by).collect()
 }
 
-/// Whether `node` is outside every topology domain that the anti-affinity terms exclude.
+/// Whether anti-affinity allows `node`. Each conflict is a term and a node whose topology domain the term forbids.
 pub(super) fn satisfies_anti_affinity(node: &Value, conflicts: &[(&Value, &Value)]) -> bool {
     !conflicts.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }
@@ -99,12 +99,12 @@ fn required_terms<'a>(pod: &'a Value, kind: &str) -> &'a [Value] {
     pod["spec"]["affinity"][kind].items("/requiredDuringSchedulingIgnoredDuringExecution")
 }
 
-/// Whether `term`, an affinity term declared by the pod `of`, matches the namespace and labels of the pod `other`.
-fn term_selects_pod(term: &Value, of: &Value, other: &Value) -> bool {
+/// Whether the affinity `term` of the pod `declared_by` selects the pod `other`, by namespace and labels.
+fn term_selects_pod(term: &Value, declared_by: &Value, other: &Value) -> bool {
     let listed = term.items("/namespaces");
     let all = term["namespaceSelector"].as_object().is_some_and(serde_json::Map::is_empty);
     let namespace = other.namespace();
-    let here = listed.is_empty() && !all && namespace == of.namespace();
+    let here = listed.is_empty() && !all && namespace == declared_by.namespace();
     (here || all || listed.iter().any(|name| name == namespace))
         && selects(&term["labelSelector"], &other["metadata"]["labels"])
 }

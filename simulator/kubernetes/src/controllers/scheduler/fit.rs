@@ -49,8 +49,8 @@ impl fmt::Display for FilterFailure {
     }
 }
 
-/// An index of the scheduled pods, used to filter nodes for one pending pod. It is built once rather than per node,
-/// because there may be thousands of pods and dozens of nodes.
+/// The pods that already have a node, indexed for scheduling one pending pod. The index is built once per attempt, not
+/// once per candidate node, because there may be thousands of pods and dozens of nodes.
 pub(super) struct ScheduledPods<'a> {
     pub(super) placed: &'a [PlacedPod],
     by_node: BTreeMap<&'a str, Vec<&'a PlacedPod>>,
@@ -162,7 +162,7 @@ fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodClaim
     claims.bound.iter().all(reached)
 }
 
-/// Whether the unbound PVCs can be provisioned on `node`: no PVC's selected-node annotation names another node.
+/// Whether the pod's unbound PVCs can get volumes on `node`. False if another node was already selected for one.
 fn can_provision_volumes(node: &Value, claims: &PodClaims) -> bool {
     claims.unbound.iter().all(|claim| {
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())

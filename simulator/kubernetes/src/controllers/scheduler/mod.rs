@@ -1,6 +1,6 @@
 //! The scheduler: binds each pod to a node, or reports why it is unschedulable.
 //!
-//! The choice depends only on stored objects. Ties go to the node with fewer pods, then to the first by name.
+//! Nodes are ranked by affinity score, then by fewest pods of the same owner, then by fewest pods, then by name.
 //! Preemption, priorities, topology spread constraints and storage capacity are not modelled.
 
 mod affinity;

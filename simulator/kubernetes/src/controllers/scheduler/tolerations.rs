@@ -1,7 +1,7 @@
 //! Matches pod tolerations against node taints.
 //!
-//! A pod without a matching toleration tolerates the `unreachable` and `not-ready` taints for 300 seconds, the default
-//! that the API server's admission adds to every pod.
+//! By default, a pod tolerates the `unreachable` and `not-ready` taints for 300 seconds. In Kubernetes, an admission
+//! plugin adds these tolerations to every pod.
 
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Computes the owner references of a StatefulSet's PVCs from its retention policy.
 //!
-//! Invariants: references to other owners are preserved. A PVC owned by an earlier set or pod of the same name is left
-//! for the garbage collector.
+//! Invariants: references to unrelated owners are preserved. A PVC that is still owned by a deleted StatefulSet or pod
+//! of the same name is not changed, so the garbage collector deletes it.
 
 use serde_json::Value;
 
@@ -33,8 +33,8 @@ pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &s
     has_stale_owner(claim, POD_KIND, pod_name, pod_uid)
 }
 
-/// Returns the owner references that the PVC should have, or `None` if it needs no update. `pod_uid` is empty for a pod
-/// that does not exist yet.
+/// Returns the owner references that the StatefulSet's retention policy requires on the PVC, or `None` for no change.
+/// `in_range` is false if a scale-down removes the pod. `pod_uid` is empty if the pod does not exist yet.
 pub(super) fn corrected_owners(
     claim: &Value,
     set: &Value,

@@ -132,7 +132,7 @@ fn sync_stateful_set(
     Ok(min_ready_requeue(&state.spec, pods, cluster.now()))
 }
 
-/// Returns a requeue after `minReadySeconds` if that field is set and the number of available pods is not `replicas`.
+/// Requeues the StatefulSet after `minReadySeconds`, if set, while the available pods do not match `replicas`.
 fn min_ready_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
     let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
     if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {
@@ -228,7 +228,7 @@ fn repair_pod(cluster: &mut ControllerClient, set: &Value, pod: &Value, ordinal:
     result
 }
 
-/// Creates the missing PVCs of an ordinal. Fails if one is terminating, so that the set is retried.
+/// Creates the missing PVCs of the pod at `ordinal`. Fails if a PVC is terminating, so that the controller retries.
 fn ensure_claims(cluster: &mut ControllerClient, set: &Value, ordinal: i64) -> ApiResult {
     let mut failures = Vec::new();
     for claim in identity::build_claims(set, ordinal) {

@@ -1,8 +1,8 @@
-//! Plans which pods of a StatefulSet to create, delete or repair, covering ordered and parallel pod management, scaling
-//! and rolling updates.
+//! Plans which pods of a StatefulSet to create, delete or repair. Covers scaling and rolling updates under both pod
+//! management policies.
 //!
-//! Invariants: the plan depends only on the set, its pods and the time. Scaling precedes updating. A terminating set
-//! gets an empty plan.
+//! Invariants: the plan depends only on the StatefulSet, its pods and the time. Scaling is planned before any rolling
+//! update. A StatefulSet that is being deleted gets an empty plan.
 
 use std::{
     cmp::Reverse,
@@ -17,8 +17,8 @@ use serde_json::Value;
 use super::identity;
 use crate::controllers::{object::Meta, pods};
 
-/// The maximum number of pods created for one set. Kubernetes has no such limit, but simulated pods share the memory of
-/// one process. A larger set never gets all its replicas.
+/// The maximum number of pods created for one StatefulSet, even if it asks for more. Kubernetes has no such limit, but
+/// all simulated pods share the memory of one process.
 const MAX_PODS_PER_SET: i64 = 256;
 
 /// The StatefulSet fields that planning needs, parsed once per reconcile.
@@ -28,8 +28,8 @@ pub(super) struct StatefulSetSpec {
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// `updateStrategy.rollingUpdate.partition`, or `None` without `rollingUpdate`. `None` is kept distinct from 0
-    /// because the two can select different revisions for a new pod.
+    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`, or `None` if `rollingUpdate` is absent. `None` is
+    /// not the same as 0: without a partition, a new pod may still be created from the old ControllerRevision.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,
@@ -69,13 +69,13 @@ pub(super) enum Step {
     EnsureClaims(i64),
     /// Restore the labels, volumes and PVC owner references of the pod with this ordinal.
     Repair(i64),
-    /// Apply the PVC retention policy to the pod with this ordinal, which a scale-down is removing.
+    /// Update the PVC owner references of the pod with this ordinal before a scale-down, as the retention policy says.
     RetainClaims(i64),
     /// Delete the pod of this name for a rolling update.
     Replace(String),
 }
 
-/// A StatefulSet's pods, split into replicas and condemned pods (outside the ordinal range).
+/// A StatefulSet's pods, split into those within its desired ordinal range and those that a scale-down removes.
 pub(super) struct StatefulSetPods {
     pub(super) replicas: BTreeMap<i64, Arc<Value>>,
     /// Pods to remove in a scale-down, highest ordinal first.
@@ -100,8 +100,8 @@ impl StatefulSetPods {
     }
 }
 
-/// Plans the next steps for a StatefulSet. `stale` holds the ordinals whose PVC is still owned by an earlier pod; no
-/// pod is created for them until that PVC is gone.
+/// Returns the pod and PVC actions that a StatefulSet needs next. `stale` lists the ordinals whose PVC is about to be
+/// garbage collected with a deleted pod. Those ordinals get no new pod until the PVC is gone.
 pub(super) fn plan(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
@@ -126,7 +126,7 @@ pub(super) fn plan(
     steps
 }
 
-/// Whether an `OrderedReady` set may proceed to its next pod.
+/// Whether planning may continue with the next pod. An `OrderedReady` StatefulSet handles one pod at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OrderedProgress {
     Go,
@@ -220,8 +220,8 @@ fn first_unavailable<'a>(
         .map(|pod| pod.name())
 }
 
-/// Picks the next pod to replace in a rolling update: one at a time, highest ordinal first, and none while a pod with a
-/// higher ordinal is unavailable.
+/// Picks the pod that a rolling update replaces next: the outdated pod with the highest ordinal. Returns `None` if no
+/// pod is outdated, or while a pod with a higher ordinal is missing or unavailable.
 fn plan_rolling_update(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,

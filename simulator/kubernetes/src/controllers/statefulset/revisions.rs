@@ -25,7 +25,7 @@ pub(super) struct RevisionHistory {
     all: Vec<Arc<Value>>,
 }
 
-/// Finds a set's current and update revisions, creating the update revision if it is missing.
+/// Returns a StatefulSet's ControllerRevisions. Creates one for the current pod template if none exists yet.
 pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<RevisionHistory> {
     let mut all = adopt_and_list_revisions(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
@@ -151,7 +151,7 @@ fn revision_data(set: &Value) -> Value {
     json!({"spec": {"template": template}})
 }
 
-/// Hashes revision data with FNV-1 and encodes it without vowels, like all generated names.
+/// Returns the hash suffix of a ControllerRevision's name: FNV-1, written without vowels like all generated names.
 fn hash(data: &Value, collisions: i64) -> String {
     const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let text = format!("{data}{collisions}");

@@ -29,14 +29,14 @@ pub struct VolumeBinder {
     draw: DelaySampler,
     /// Provisioning operations in progress, by PVC UID.
     pending: BTreeMap<String, PendingProvision>,
-    /// Names of the volumes whose data must be deleted.
+    /// Names of deleted PersistentVolumes whose data the control plane has yet to erase.
     deletes: Arc<Mutex<Vec<String>>>,
 }
 
 struct PendingProvision {
     ready: Timestamp,
-    /// The PVC's `resourceVersion` when provisioning started. If the PVC changes before it is bound, the write
-    /// conflicts, and Kubernetes retries only at the next resync.
+    /// The PVC's `resourceVersion` when provisioning started. If the PVC has changed by the time the volume is ready,
+    /// binding is delayed until the next periodic resync, as after a write conflict in Kubernetes.
     resource_version: String,
 }
 
@@ -115,7 +115,7 @@ impl Controller for VolumeBinder {
 }
 
 impl VolumeBinder {
-    /// Provisions and binds a volume for a PVC. With `WaitForFirstConsumer`, waits for a selected node.
+    /// Creates and binds a PVC's volume. With `WaitForFirstConsumer`, first waits for the scheduler to pick a node.
     fn provision_volume(
         &mut self,
         cluster: &mut ControllerClient,

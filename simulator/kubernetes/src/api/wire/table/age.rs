@@ -1,6 +1,6 @@
 //! Formats ages as `kubectl` does: `59s`, `2m3s`, `47h`, `3d4h`.
 //!
-//! A time one second in the future (clock skew) is shown as `0s`, and a later one as `<invalid>`.
+//! To allow for clock skew, an age of -1 s is shown as `0s`. Any lower age is shown as `<invalid>`.
 
 use jiff::Timestamp;
 use serde_json::Value;
